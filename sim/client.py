@@ -61,6 +61,8 @@ class Client:
         """SPIs of all SAs that it ever sent under, in hexadecimal: what has none of them is of an earlier
         connection."""
         self.is_dismissed = False
+        self.asks = True
+        """It asks its gateway now and then whether that lives."""
         self.refuses = state.ike_sa.spis.initiator[0] % 4 != 0
         """It answers whoever wants to connect to it: one in four does not."""
         self.gave_up = 0
@@ -89,10 +91,8 @@ class Client:
     def is_meant_by(self, record: ClientStatus) -> bool:
         """False for a record of an earlier connection."""
         return (
-            # Between the loss of a CHILD_SA and the next one there is none.
-            not record.inbound_spis
-            or not self.spis_ever.isdisjoint(record.inbound_spis)
-            # Two gateways rekeyed it at once, and it heard but one of them.
+            not self.spis_ever.isdisjoint(record.inbound_spis)
+            # It has no CHILD_SA for now, or two gateways rekeyed it at once and it heard but one of them.
             or record.ike_spis == str(self.session.state.ike_sa.spis)
         )
 

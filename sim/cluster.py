@@ -208,7 +208,8 @@ class Cluster:
         self.started_at[name] = gateway.name
         self._put_at(client, endpoint.address)
         self.observe(ClientConnected(client=name, gateway=gateway.name))
-        self._generate_traffic(client, asks=habits.asks)
+        client.asks = habits.asks
+        self._generate_traffic(client)
         return client
 
     def roam(self, name: str) -> None:
@@ -515,7 +516,7 @@ class Cluster:
 
         return connect
 
-    def _generate_traffic(self, client: Client, *, asks: bool) -> None:
+    def _generate_traffic(self, client: Client) -> None:
         random = self.streams.stream(client.name, "traffic", self.connections)
         interval_ns = self.settings.packet_interval_ns
         serial = 0
@@ -552,7 +553,7 @@ class Cluster:
         self.clock.every(interval_ns, to_client, first_ns=random.randrange(interval_ns))
         self.clock.every(interval_ns, from_client, first_ns=random.randrange(interval_ns))
         check_ns = self.settings.peer_check_interval_ns
-        if asks:
+        if client.asks:
             self.clock.every(check_ns, check_peer, first_ns=random.randrange(check_ns))
         rekey_ns = self.settings.rekey_interval_ns
         if rekey_ns is not None:

@@ -437,7 +437,7 @@ class Host:
     def client_changed(self, daemon_session: DaemonSession) -> None:
         state = daemon_session.state_told
         known_before = daemon_session.told is not None
-        if self.process is None or daemon_session.told == state or not (known_before or state.children):
+        if self.process is None or daemon_session.told == state:
             return
         if not known_before:
             daemon_session.follower = self.process.boot

@@ -166,6 +166,7 @@ class SimulatedIkeDaemon:
         known.follower = follower
         known.told = None
         known.untold_spis = frozenset(child.inbound_spi for child in known.state.children)
+        self._world.client_changed(known)
         for child in known.state.children:
             known.session.rekey_child(child.outbound_spi)
 

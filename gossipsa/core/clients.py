@@ -158,7 +158,9 @@ class Clients:
         self._planned_moves = PlannedMoves(shared, handovers=self._handovers)
         self._addresses = AddressBook(shared)
         self._kept_addresses = KeptAddresses(outbox)
-        self._connections = Connections(shared, coordinator=self._coordinator, conflicts=self._conflicts)
+        self._connections = Connections(
+            shared, coordinator=self._coordinator, conflicts=self._conflicts, handovers=self._handovers
+        )
         self._awaited_keys = AwaitedKeys(shared)
         self._newcomers = Newcomers(
             shared, announcer=self._announcer, conflicts=self._conflicts, connections=self._connections
@@ -258,6 +260,7 @@ class Clients:
                 self._own_clients.changed(client, state, now_ns=now_ns)
                 if is_new:
                     self._newcomers.connected(client, now_ns=now_ns)
+                    self._ike_windows.found(client, now_ns=now_ns)
                 self._ike_windows.changed(client, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
                 self._own_clients.deleted(client)
@@ -535,8 +538,8 @@ class Clients:
         """
         # Clients of an earlier boot are found again.
         self._adoption.finish(has_joined=has_joined, now_ns=now_ns)
-        for caller, answers in self._adoption.take_called():
-            self._handovers.hear_answers(caller, answers, now_ns=now_ns)
+        for caller, client in self._adoption.take_called():
+            self._handovers.left_to_us(client, caller, now_ns=now_ns)
         # Whoever may be elsewhere is asked; whoever waits for a slot, or for an address, gets it.
         self._connections.finish(now_ns=now_ns)
         self._handovers.finish(now_ns=now_ns)
@@ -549,6 +552,7 @@ class Clients:
             self._leave_clients_of(address)
         self.service_addresses.finish(now_ns=now_ns)
         self._coordinator.finish(now_ns=now_ns)
+        self._connections.keep_own(now_ns=now_ns)
         # Whoever has to know of new owners, records and keys hears of them.
         for client in self._coordinator.take_moved():
             self._kept_records.taken_over(client)
@@ -661,6 +665,7 @@ class Clients:
         client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
         if client is not None:
             self._handovers.ike_received(client, data, now_ns=now_ns)
+            self._ike_windows.hear_from(client, header, data, source, now_ns=now_ns)
             self._ike_windows.hear(client, header, data, now_ns=now_ns)
         self._stray_clients.hear(header, data, source)
 

@@ -3,65 +3,54 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
-from gossipsa.replication.peer_index import PeerIndex, PeerKeys, peer_keys
-
-K = TypeVar("K", int, bytes)
+from gossipsa.replication.client_index import ClientIndex
+from gossipsa.replication.peer_index import PeerKeys, packed_addresses, peer_keys
 
 
 class OwnedIndex:
     """Finds owned clients by IKE_SA, inbound SPI, virtual address and peer. `Replicator` keeps it."""
 
     def __init__(self) -> None:
-        self._by_ike_sa: dict[bytes, ClientId] = {}
+        self._by_ike_sa: ClientIndex[bytes] = ClientIndex()
         """By the responder's SPI of each IKE_SA: that is enough to find one."""
-        self._by_inbound_spi: dict[int, ClientId] = {}
-        self._by_address: dict[bytes, tuple[ClientId, ...]] = {}
+        self._by_inbound_spi: ClientIndex[int] = ClientIndex()
+        self._by_address: ClientIndex[bytes] = ClientIndex()
         """By virtual address, packed."""
-        self._peers = PeerIndex()
+        self._peers: ClientIndex[bytes] = ClientIndex()
         self._came: dict[ClientId, None] = {}
 
     def replace(self, client: ClientId, before: ClientState | None, after: ClientState | None) -> None:
         """A client has another state; None stands for one that is not owned."""
-        _replace(self._by_ike_sa, client, _responder_spis(before), _responder_spis(after))
-        _replace(self._by_inbound_spi, client, _inbound_spis(before), _inbound_spis(after))
-        addresses, others = _addresses(before), _addresses(after)
+        self._by_ike_sa.replace(client, _responder_spis(before), _responder_spis(after))
+        self._by_inbound_spi.replace(client, _inbound_spis(before), _inbound_spis(after))
+        self._by_address.replace(client, packed_addresses(before), packed_addresses(after))
         peers, more = peer_keys(before), peer_keys(after)
-        if peers != more:
-            self._peers.replace(client, peers, more)
+        self._peers.replace(client, peers, more)
         if after is None:
             self._came.pop(client, None)
         elif peers != more:
             self._came[client] = None
-        if addresses != others:
-            for address in addresses:
-                self._share(address, tuple(each for each in self._by_address[address] if each != client))
-            for address in others:
-                self._share(address, (*self._by_address.get(address, ()), client))
 
     def with_ike_sa(self, spis: IkeSpis) -> ClientId | None:
         """The client that has an IKE_SA, or has CHILD_SAs that were made under it."""
-        return self._by_ike_sa.get(spis.responder)
+        return _last(self._by_ike_sa.of(spis.responder))
 
     def with_inbound_spi(self, spi: int) -> ClientId | None:
         """Inbound SPIs are chosen on the gateway's side and unique here; outbound ones may repeat."""
-        return self._by_inbound_spi.get(spi)
+        return _last(self._by_inbound_spi.of(spi))
 
     def with_any_address(self, addresses: Iterable[IpAddress]) -> tuple[ClientId, ...]:
         """The clients that have one of these virtual addresses, each once."""
-        clients: dict[ClientId, None] = {}
-        for address in addresses:
-            clients.update(dict.fromkeys(self._by_address.get(address.packed, ())))
-        return tuple(clients)
+        return self._by_address.with_any(address.packed for address in addresses)
 
     def of_peer(self, state: ClientState) -> tuple[ClientId, ...]:
         """The clients that are the same peer as one with this state, which is among them if it is owned."""
         found = self._peers.with_any(peer_keys(state))
         # One that was found with the IKE daemon, which has yet to tell of its CHILD_SAs.
-        same = self._by_ike_sa.get(state.ike_sa.spis.responder)
+        same = self.with_ike_sa(state.ike_sa.spis)
         return found if same is None or same in found else (*found, same)
 
     def with_any_key(self, keys: PeerKeys) -> tuple[ClientId, ...]:
@@ -74,20 +63,9 @@ class OwnedIndex:
         came, self._came = tuple(self._came), {}
         return came
 
-    def _share(self, address: bytes, clients: tuple[ClientId, ...]) -> None:
-        if clients:
-            self._by_address[address] = clients
-        else:
-            del self._by_address[address]
 
-
-def _replace(index: dict[K, ClientId], client: ClientId, before: tuple[K, ...], after: tuple[K, ...]) -> None:
-    """A client goes by other keys, which are its own."""
-    if before != after:
-        for key in before:
-            if index.get(key) == client:
-                del index[key]
-        index.update(dict.fromkeys(after, client))
+def _last(clients: tuple[ClientId, ...]) -> ClientId | None:
+    return clients[-1] if clients else None
 
 
 def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:
@@ -96,10 +74,3 @@ def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:
 
 def _inbound_spis(state: ClientState | None) -> tuple[int, ...]:
     return tuple(child.inbound_spi for child in state.children) if state is not None else ()
-
-
-def _addresses(state: ClientState | None) -> tuple[bytes, ...]:
-    """Each once, as they travel."""
-    if state is None:
-        return ()
-    return tuple(dict.fromkeys(address.packed for address in state.ike_sa.virtual_addresses))

@@ -18,7 +18,7 @@ from types import MappingProxyType
 
 import msgspec
 
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.replication.messages import Amendment, LaneGrant, RecordVersion
@@ -84,6 +84,8 @@ class Whereabouts(msgspec.Struct, gc=False):
 
     heard_ns: int | None = None
     """When it last proved that it speaks to us: by authentic ESP or IKE."""
+    heard_at: tuple[Endpoint, Endpoint] | None = None
+    """From where it spoke last, to us or to another gateway, and where its record had it then."""
     contest: Contest | None = None
     heard_beside: ClientId | None = None
     """Another gateway's connection of the same peer, in spite of which this one was heard here."""
@@ -108,6 +110,8 @@ class IkeWindow(msgspec.Struct, gc=False):
     ike_sa: IkeSpis
     first_asked: int | None = None
     """Of the first request of an IKE daemon that was started anew, until the client answers it."""
+    is_found: bool = False
+    """True if that IKE daemon went on, and we began anew: nobody knows what the client has yet to take."""
     answered: int = 0
     """The client has answered all that the IKE daemon asked below this one."""
     expected: int | None = None
@@ -163,6 +167,17 @@ class OwnedRecord(msgspec.Struct, gc=False):
     def is_copied(self) -> bool:
         """True if every replica has acknowledged it under its present epoch, in whatever version."""
         return bool(self.copies) and all(copy.acknowledged for copy in self.copies.values())
+
+    @property
+    def remote(self) -> Endpoint:
+        """Where the client hears us. One that has roamed is there before the IKE daemon knows: it may be
+        waiting for an answer, or ignored."""
+        known, heard_at = self.record.state.ike_sa.remote, self.whereabouts.heard_at
+        return heard_at[0] if heard_at is not None and heard_at[1] == known else known
+
+    def note_heard_at(self, source: Endpoint) -> None:
+        """It counts until the IKE daemon tells of another address."""
+        self.whereabouts.heard_at = (source, self.record.state.ike_sa.remote)
 
     def acknowledged_by(self) -> tuple[Holder, ...]:
         """Who has its latest version."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 import hashlib
 from operator import is_
 
-from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, Identity
 
 PeerKeys = tuple[bytes, ...]
@@ -79,26 +78,8 @@ def may_be_one(one: ClientState, other: ClientState) -> bool:
     return keys <= others or others <= keys
 
 
-class PeerIndex:
-    """Which clients are one peer. Kept up to date by whoever keeps their records."""
-
-    def __init__(self) -> None:
-        self._clients: dict[bytes, tuple[ClientId, ...]] = {}
-
-    def replace(self, client: ClientId, before: PeerKeys, after: PeerKeys) -> None:
-        """A client has other keys."""
-        for key in before:
-            others = tuple(each for each in self._clients.get(key, ()) if each != client)
-            if others:
-                self._clients[key] = others
-            else:
-                self._clients.pop(key, None)
-        for key in after:
-            self._clients[key] = (*self._clients.get(key, ()), client)
-
-    def with_any(self, keys: PeerKeys) -> tuple[ClientId, ...]:
-        """The clients that have one of these keys, each once."""
-        clients: dict[ClientId, None] = {}
-        for key in keys:
-            clients.update(dict.fromkeys(self._clients.get(key, ())))
-        return tuple(clients)
+def packed_addresses(state: ClientState | None) -> tuple[bytes, ...]:
+    """The virtual addresses of a client, each once, as they travel; none for None."""
+    if state is None:
+        return ()
+    return tuple(dict.fromkeys(address.packed for address in state.ike_sa.virtual_addresses))

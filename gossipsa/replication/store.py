@@ -7,10 +7,11 @@ from collections.abc import Iterator, Mapping
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
+from gossipsa.replication.client_index import ClientIndex
 from gossipsa.replication.lane_ledger import KeyId, LaneLedger
 from gossipsa.replication.messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
 from gossipsa.replication.packed_record import LatelyRead, PackedRecord, Packer, pack_data
-from gossipsa.replication.peer_index import PeerIndex, PeerKeys, peer_keys
+from gossipsa.replication.peer_index import PeerKeys, packed_addresses, peer_keys
 from gossipsa.replication.record import ClientRecord, KeyNumbers, Version
 from gossipsa.replication.shards import shard_of
 
@@ -42,10 +43,10 @@ class RecordStore:
         """By owner and shard."""
         self._activities = 0
         """Counted through all clients."""
-        self._of_address: dict[bytes, tuple[ClientId, ...]] = {}
+        self._of_address: ClientIndex[bytes] = ClientIndex()
         """By virtual address, packed."""
-        self._peers = PeerIndex()
-        self._of_ike_sa: dict[bytes, ClientId] = {}
+        self._peers: ClientIndex[bytes] = ClientIndex()
+        self._of_ike_sa: ClientIndex[bytes] = ClientIndex()
         """By the responder's SPI of the current IKE_SA: that is enough to find one."""
 
     def __len__(self) -> int:
@@ -109,12 +110,12 @@ class RecordStore:
 
     def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
         """Records of clients that have a virtual address."""
-        return tuple(self._records[client].unpack() for client in self._of_address.get(address.packed, ()))
+        return tuple(self._records[client].unpack() for client in self._of_address.of(address.packed))
 
     def of_ike_sa(self, spis: IkeSpis) -> ClientRecord | None:
-        """The record of the client that has an IKE_SA now."""
-        client = self._of_ike_sa.get(spis.responder)
-        record = self.get(client) if client is not None else None
+        """The record of the client that has an IKE_SA now; of two, the one that came later."""
+        clients = self._of_ike_sa.of(spis.responder)
+        record = self.get(clients[-1]) if clients else None
         return record if record is not None and record.state.ike_sa.spis == spis else None
 
     def has_room(self, record: ClientRecord) -> bool:
@@ -289,11 +290,8 @@ class RecordStore:
         self._parts[packed.owner] += packed.parts
         shard = shard_of(record.client, owner=packed.owner)
         self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[record.client] = None
-        for address in record.virtual_addresses:
-            sharing = self._of_address.get(address.packed, ())
-            if record.client not in sharing:
-                self._of_address[address.packed] = (*sharing, record.client)
-        self._of_ike_sa[record.state.ike_sa.spis.responder] = record.client
+        self._of_address.replace(record.client, (), packed_addresses(record.state))
+        self._of_ike_sa.replace(record.client, (), (record.state.ike_sa.spis.responder,))
         self._peers.replace(record.client, (), peer_keys(record.state))
 
     def _unlink(self, record: ClientRecord) -> None:
@@ -309,17 +307,9 @@ class RecordStore:
             del shards[number]
         if not shards:
             del self._of_owner[packed.owner]
-        for address in record.virtual_addresses:
-            sharing = self._of_address.get(address.packed, ())
-            others = tuple(client for client in sharing if client != record.client)
-            if others:
-                self._of_address[address.packed] = others
-            else:
-                self._of_address.pop(address.packed, None)
+        self._of_address.replace(record.client, packed_addresses(record.state), ())
+        self._of_ike_sa.replace(record.client, (record.state.ike_sa.spis.responder,), ())
         self._peers.replace(record.client, peer_keys(record.state), ())
-        responder = record.state.ike_sa.spis.responder
-        if self._of_ike_sa.get(responder) == record.client:
-            del self._of_ike_sa[responder]
 
 
 def _index(record: ClientRecord) -> tuple[GatewayName, tuple[IpAddress, ...], IkeSpis, PeerKeys]:

@@ -44,12 +44,9 @@ from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.ike_window import UsedMessageIds
 from gossipsa.takeover.messages import (
     AnnounceOwnership,
-    AnswerOffers,
     Claim,
     CloseWindows,
-    OfferAnswer,
     OfferClients,
-    OfferOutcome,
     Ownership,
 )
 from gossipsa.takeover.news import Announcer
@@ -221,7 +218,7 @@ class Adoption(Part):
         """An earlier boot of a gateway died before it could tell whom of our clients it had called."""
         self._callers[caller] = self._replicator.take_lost(caller)
 
-    def take_called(self) -> Iterator[tuple[Holder, AnswerOffers]]:
+    def take_called(self) -> Iterator[tuple[Holder, ClientId]]:
         """Once it is known which clients are here: those to call back, unless they speak, as if each caller
         had left them to us. One that had no records of ours in our time called them before that: it may have
         been any of those that were found again."""
@@ -232,13 +229,8 @@ class Adoption(Part):
             owned.record.client for owned in self._replicator.owned() if owned.installed.found_ns is not None
         ]
         for caller, lost in callers.items():
-            records = [owned.record for client in lost or found if (owned := self._replicator.get(client))]
-            answers = [
-                OfferAnswer(client=record.client, epoch=record.epoch, outcome=OfferOutcome.GAVE_UP)
-                for record in records
-            ]
-            for part in in_parts(answers):
-                yield caller, AnswerOffers(answers=part)
+            for client in lost or found:
+                yield caller, client
 
     def lost(self, client: ClientId, epoch: Epoch, *, is_here: bool = False) -> None:
         """Nothing here serves a client that is ours: whoever has a copy of its record takes it over.

@@ -11,6 +11,7 @@ apart, so that this is what holds:
   Not so if its gateway had several connections of the peer: nobody can say which one was given up.
 - Connections that one gateway had at one time live beside each other: none of them ends another one's record.
 - Whatever a connection took the place of, it did so when it was made: one that has moved since ends nothing.
+- One IKE_SA is one connection, whatever ids it has: two gateways cannot both keep it, nor one have it twice.
 
 All of this is looked at whenever a client became ours, or more is known of what lies behind it: `OwnedIndex`
 tells, and no event has to remember.
@@ -29,6 +30,7 @@ from gossipsa.replication.peer_index import may_be_one
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.conflict import Conflicts, has_heard
 from gossipsa.takeover.coordinator import Coordinator
+from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.unheard_calls import FRESH_NS
@@ -47,8 +49,11 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
 class Connections(Part):
     """Finds those of one peer, among owned clients and among records kept for others."""
 
-    def __init__(self, shared: Shared, *, coordinator: Coordinator, conflicts: Conflicts) -> None:
+    def __init__(
+        self, shared: Shared, *, coordinator: Coordinator, conflicts: Conflicts, handovers: Handovers
+    ) -> None:
         super().__init__(shared)
+        self._handovers = handovers
         self._coordinator = coordinator
         self._conflicts = conflicts
         self._looked_ns = 0
@@ -75,6 +80,19 @@ class Connections(Part):
             if owned.installed.found_ns is None:
                 # It has just connected, or answered. Of one that was found again that is not known.
                 self.spoke(owned, is_new=True, now_ns=now_ns)
+
+    def keep_own(self, *, now_ns: int) -> None:
+        """Who had an IKE_SA of ours under another id is gone: the client stays, and is called back."""
+        for record in self._coordinator.takeovers.take_served_here():
+            for owned in tuple(self.served_here(record)):
+                if owned.record.state.shares_ike_sa(record.state):
+                    self._end(record, owned.record, now_ns)
+                    self._handovers.left_to_us(
+                        owned.record.client,
+                        Holder(record.owner, record.epoch.boot),
+                        next_message_id=record.state.ike_sa.message_id_initiator,
+                        now_ns=now_ns,
+                    )
 
     def tick(self, *, now_ns: int) -> None:
         """Ends the records of clients that are called, and speak to us on another connection meanwhile."""
@@ -115,12 +133,12 @@ class Connections(Part):
                 and may be the newer one of the two unless the client has spoken since.
         """
         for owned in tuple(self.served_here(record)):
-            if record.client in owned.whereabouts.older:
+            is_same = record.state.shares_ike_sa(owned.record.state)
+            if record.client in owned.whereabouts.older and not is_same:
                 if known is None or known.epoch != record.epoch:
                     # Its owner began anew, or is another one, and may not have heard.
                     self._claim(record, owned.record)
-            elif not self.may_both_live(owned, record.client):
-                is_same = record.state.shares_ike_sa(owned.record.state)
+            elif is_same or not self.may_both_live(owned, record.client):
                 if is_same and record.epoch < owned.record.epoch:
                     self._claim(record, owned.record)
                     continue

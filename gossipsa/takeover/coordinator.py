@@ -391,9 +391,12 @@ class Coordinator(Part):
         Where an authentic message came from is where the client is (RFC 7296 section 2.23): it may have
         roamed, and a NAT may give it another port towards us than towards its former gateway.
         """
-        attempt = self.takeovers.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
-        if attempt is None:
-            return
+        for attempt in self.takeovers.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)):
+            self._hear_client(attempt, header, data, source, now_ns)
+
+    def _hear_client(
+        self, attempt: Attempt, header: Header, data: bytes, source: Endpoint, now_ns: int
+    ) -> None:
         redirect = attempt.redirect
         if header.is_response:
             if attempt.state is not State.REDIRECTING or redirect is None:

@@ -34,7 +34,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from gossipsa.core.timers import Timers, earliest
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
 from gossipsa.replication.messages import in_parts
 from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.takeover.conflict import Conflicts, has_heard
@@ -86,8 +86,6 @@ class _Handover(msgspec.Struct):
     """Our IKE daemon leaves out the message IDs that are left to the target."""
     next_message_id: int = 0
     redirect: Redirect | None = None
-    remote: Endpoint | None = None
-    """Where another gateway heard the client."""
     reserved: Redirect | None = None
     """With message IDs that are left to the target: the client has to get over them if it stays."""
     rival: Rival | None = None
@@ -178,8 +176,9 @@ class Handovers(Part):
     def hear_answers(self, sender: Holder, message: AnswerOffers, *, now_ns: int) -> None:
         for answer in message.answers:
             handover = self._handovers.get(answer.client)
-            if handover is not None and answer.remote is not None and handover.redirect is not None:
-                handover.redirect.remote = answer.remote
+            owned = self._replicator.get(answer.client)
+            if owned is not None and answer.remote is not None:
+                owned.note_heard_at(answer.remote)
             if handover is not None and answer.outcome is OfferOutcome.GAVE_UP:
                 handover.left_by(sender)
             if handover is None or not handover.is_at(sender, answer.epoch):
@@ -203,15 +202,20 @@ class Handovers(Part):
             case OfferOutcome.CALLED:
                 self._called_away.begin(answer.client, Call(sender, answer.next_message_id))
             case OfferOutcome.GAVE_UP:
-                call = Call(
+                self.left_to_us(
+                    answer.client,
                     sender,
-                    answer.next_message_id,
-                    ended_ns=now_ns,
-                    remote=answer.remote,
+                    next_message_id=answer.next_message_id,
                     was_told=answer.remote is None,
+                    now_ns=now_ns,
                 )
-                self._called_away.end(answer.client, call)
-                self._conflicts.rival_yielded(answer.client, sender.gateway)
+
+    def left_to_us(
+        self, client: ClientId, by: Holder, *, next_message_id: int = 0, was_told: bool = True, now_ns: int
+    ) -> None:
+        """An owned client may have obeyed a gateway that does not serve it: see `Call`."""
+        self._called_away.end(client, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
+        self._conflicts.rival_yielded(client, by.gateway)
 
     def ask(self, client: ClientId, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
@@ -355,7 +359,6 @@ class Handovers(Part):
                 call.taker,
                 state=HandoverState.RECALLING,
                 next_message_id=call.next_message_id,
-                remote=call.remote,
             )
             self._recall(handover, owned, HandoverEvent.GAVE_UP, now_ns)
 
@@ -424,7 +427,6 @@ class Handovers(Part):
         if handover.redirect is None:
             self._fire(handover, HandoverEvent.UNANSWERED, now_ns)
             return
-        handover.redirect.remote = handover.remote or state.ike_sa.remote
         # At once above all that may be tried: what our IKE daemon asks meanwhile must not be among it.
         handover.redirect.lead_to(end)
         self._send_redirect(handover, now_ns)
@@ -441,7 +443,10 @@ class Handovers(Part):
         return (first + 1, first + 2, first, first + 3)
 
     def _send_redirect(self, handover: _Handover, now_ns: int) -> None:
+        owned = self._replicator.get(handover.client)
+        assert owned is not None
         assert handover.redirect is not None
+        handover.redirect.remote = owned.remote
         sending = handover.redirect.next_sending()
         if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
             self._fire(handover, HandoverEvent.UNANSWERED, now_ns)

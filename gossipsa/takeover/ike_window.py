@@ -16,7 +16,8 @@ takes the other one's requests in the order of their message IDs (RFC 7296 secti
 - The client may be behind. An IKE daemon that is started anew goes on above all that the former one asked. A
   client that was out of reach when that asked its last question waits for it still, and the new one gives it
   up in the end. So whoever does not answer the first request after a restart is sent one of ours under the
-  message ID of the lost one.
+  message ID of the lost one. A client that is found without its record may lack several: an earlier boot of
+  ours had the IKE daemon leave them out.
 - The client may repeat its last request. A gateway that has answered it, and told its replicas so, may die
   before the answer arrives. The taker's IKE daemon neither has that answer nor waits for the request, which
   would come until the client gives up: it has to take it once more.
@@ -37,10 +38,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from gossipsa.core.effects import ActivateClient, ExpectRequest, RekeyChild
+from gossipsa.core.effects import ActivateClient, ExpectRequest, RekeyChild, RekeyIkeSa
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, Endpoint, Holder
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
@@ -228,6 +229,13 @@ class UsedMessageIds(Part):
         is_back = is_answer and not was_answered and behind.was_called
         return behind if is_back and behind.client in self._replicator else None
 
+    def heard_elsewhere(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """What a client was sent so far went to where it is no more."""
+        behind = self._behind.get(spis)
+        if behind is not None:
+            behind.sendings = 0
+            self._send(behind, now_ns)
+
     def tick(self, *, now_ns: int) -> None:
         """Whatever is due."""
         for spis in self._timers.pop_due(now_ns, at_most=_DUE_AT_ONCE):
@@ -238,8 +246,10 @@ class UsedMessageIds(Part):
 
     def _send(self, behind: Behind, now_ns: int) -> None:
         redirect = behind.redirect
-        requests = redirect.requests_left()
         owned = self._replicator.get(behind.client)
+        if owned is not None:
+            redirect.remote = owned.remote
+        requests = redirect.requests_left()
         if not requests or owned is None or owned.record.state.ike_sa.spis != redirect.spis:
             del self._behind[redirect.spis]
             self._timers.cancel(redirect.spis)
@@ -265,6 +275,10 @@ class UsedMessageIds(Part):
 
 _ANSWER_NS = 1_000_000_000
 """A client in reach answers within that time."""
+_REKEY_OF_ALL_NS = 3_000_000_000
+"""The same when the IKE daemon rekeys all its clients at once."""
+_LEFT_OUT_MAX = 8
+"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out."""
 _ASKING_NS = 200_000_000
 """The IKE daemon tells within that time what it asks a client, and what it has answered."""
 
@@ -286,6 +300,18 @@ class IkeWindows(Part):
         ike_sa = state.ike_sa
         if owned is not None and ike_sa.message_id_initiator:
             owned.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator)
+
+    def found(self, client: ClientId, *, now_ns: int) -> None:
+        """The IKE daemon tells of a client that is new to us. One without CHILD_SAs that we could know was
+        there before us, and is asked to rekey them."""
+        owned = self._replicator.get(client)
+        if owned is None or self._has_children(client):
+            return
+        ike_sa = owned.record.state.ike_sa
+        if ike_sa.message_id_initiator:
+            asked = ike_sa.message_id_initiator - 1
+            owned.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=asked, answered=asked, is_found=True)
+            self._unanswered.set(client, now_ns + _REKEY_OF_ALL_NS)
 
     def has(self, client: ClientId) -> None:
         """The IKE daemon has an owned client from its record."""
@@ -312,6 +338,8 @@ class IkeWindows(Part):
         ike_sa, window = self._find(client)
         if ike_sa is None or window is None:
             return
+        if window.is_found and self._has_children(client):
+            window.first_asked = None
         if window.taken_below(ike_sa.message_id_responder):
             self._ask_again(client)
         if (
@@ -321,12 +349,21 @@ class IkeWindows(Part):
         ):
             self._unanswered.set(client, now_ns + _ANSWER_NS)
 
+    def _has_children(self, client: ClientId) -> bool:
+        """True if we know of any CHILD_SA of an owned client."""
+        owned = self._replicator.get(client)
+        assert owned is not None
+        return bool(owned.record.state.children or owned.record.state.uncarried)
+
     def _ask_again(self, client: ClientId) -> None:
         """Told a message ID, the IKE daemon put off what it was asking until it has something else to ask."""
         owned = self._replicator.get(client)
         if owned is None or owned.whereabouts.contest is not None:
             return
         state = owned.record.state
+        if not self._has_children(client):
+            # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
+            self._outbox.do(RekeyIkeSa(client=client, state=state))
         for outbound_spi in self._replicator.keys_to_replace(owned.record):
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 
@@ -349,6 +386,17 @@ class IkeWindows(Part):
             if client not in self._ignored:
                 self._ignored.set(client, now_ns + _ASKING_NS)
 
+    def hear_from(
+        self, client: ClientId, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+    ) -> None:
+        """An owned client is where its requests come from (RFC 7296 section 2.23)."""
+        owned = self._replicator.get(client)
+        if owned is not None and source != owned.remote:
+            ike_sa = owned.record.state.ike_sa
+            if is_recent_request(header, data, ike_sa):
+                owned.note_heard_at(source)
+                self._used_message_ids.heard_elsewhere(ike_sa.spis, now_ns=now_ns)
+
     def _begin(self, client: ClientId, ike_sa: IkeSa, now_ns: int) -> IkeWindow:
         """Of a client that was in step so far, and answers in a moment if the IKE daemon is asking it."""
         owned = self._replicator.get(client)
@@ -370,10 +418,16 @@ class IkeWindows(Part):
     def tick(self, *, now_ns: int) -> None:
         """Sends what was lost to those that did not answer."""
         for client in self._unanswered.pop_due(now_ns, at_most=_DUE_AT_ONCE):
-            _, window = self._find(client)
-            if window is not None and window.first_asked is not None:
+            ike_sa, window = self._find(client)
+            if ike_sa is None or window is None or window.first_asked is None:
+                continue
+            if window.is_found:
+                asked = ike_sa.message_id_initiator - 1
+                lost = range(max(0, asked - _LEFT_OUT_MAX), asked)
+            else:
                 lost = range(window.first_asked - 1, window.first_asked)
-                window.first_asked = None
+            window.first_asked = None
+            if lost:
                 self._used_message_ids.fill(client, lost, is_first_known=True, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
@@ -385,12 +439,20 @@ class IkeWindows(Part):
                 continue
             if not _is_ignored(window.ignored, ike_sa, window):
                 continue
-            if ike_sa.message_id_initiator > window.answered or now_ns < window.told_ns:
+            if self._may_be_answered(client, window) or now_ns < window.told_ns:
                 self._ignored.set(client, now_ns + _ASKING_NS)
                 continue
             is_repeated = window.ignored < ike_sa.message_id_responder
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
+
+    def _may_be_answered(self, client: ClientId, window: IkeWindow) -> bool:
+        """True if the IKE daemon waits for an answer that can come. It asks a client that has roamed where
+        that is no more, until it takes the client's own requests."""
+        owned = self._replicator.get(client)
+        assert owned is not None
+        ike_sa = owned.record.state.ike_sa
+        return ike_sa.message_id_initiator > window.answered and owned.remote == ike_sa.remote
 
     def next_deadline_ns(self) -> int | None:
         return earliest(self._unanswered.next_deadline_ns(), self._ignored.next_deadline_ns())

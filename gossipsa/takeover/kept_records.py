@@ -326,6 +326,7 @@ class KeptRecords(Part):
             return False
         if (
             ownership.connection is not None
+            and not rival.is_same
             # The peer has both.
             and self._connections.may_both_live(owned, ownership.connection.client)
         ):

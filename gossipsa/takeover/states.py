@@ -281,8 +281,8 @@ class Attempt(msgspec.Struct, eq=False):
     """True if the IKE daemon began anew since it got the client."""
 
     # How the client is called.
-    spis: IkeSpis | None = None
-    """The IKE_SA on which it may answer."""
+    spis: tuple[IkeSpis, ...] = ()
+    """The IKE_SA on which it may answer, if what it says matters."""
     redirect: Redirect | None = None
     remote: Endpoint | None = None
     """Where the client was heard since its owner fell silent."""

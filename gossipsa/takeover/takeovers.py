@@ -13,6 +13,7 @@ from gossipsa.core.timers import Timers
 from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName, Holder
 from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.replication.client_index import ClientIndex
 from gossipsa.replication.messages import ReturnRecords
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.installing import ProvisionalInstall, Succession
@@ -60,10 +61,11 @@ class Takeovers(Part):
         self._provisional = ProvisionalInstall(shared, numbers=self._numbers)
         self._has_ike_daemon = True
         self._attempts: dict[ClientId, Attempt] = {}
-        self._by_spis: dict[IkeSpis, ClientId] = {}
+        self._by_spis: ClientIndex[IkeSpis] = ClientIndex()
         self._timers: Timers[ClientId] = Timers()
         self._quiet_ns: dict[ClientId, int] = {}
         """Clients of which nothing is installed before they answer, and since when."""
+        self._served_here: list[ClientRecord] = []
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, and that wait for others to be installed first."""
         self._claimed = 0
@@ -85,10 +87,9 @@ class Takeovers(Part):
     def get(self, client: ClientId) -> Attempt | None:
         return self._attempts.get(client)
 
-    def with_ike_sa(self, spis: IkeSpis) -> Attempt | None:
-        """The one whose client has this IKE_SA, if what it says matters."""
-        client = self._by_spis.get(spis)
-        return self._attempts.get(client) if client is not None else None
+    def with_ike_sa(self, spis: IkeSpis) -> list[Attempt]:
+        """Those whose client has this IKE_SA, if what it says matters."""
+        return [self._attempts[client] for client in self._by_spis.of(spis)]
 
     @property
     def numbers(self) -> TakerNumbers:
@@ -203,9 +204,9 @@ class Takeovers(Part):
 
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
-        attempt = self.with_ike_sa(spis)
-        if attempt is not None and attempt.state in (State.REDIRECTING, State.HELD):
-            self._deadline(attempt, now_ns)
+        for attempt in self.with_ike_sa(spis):
+            if attempt.state in (State.REDIRECTING, State.HELD):
+                self._deadline(attempt, now_ns)
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """A client that has yet to answer hears at once what it could not hear before."""
@@ -348,6 +349,11 @@ class Takeovers(Part):
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(attempt, now_ns=now_ns)
+        if self._is_served_here(record):
+            # An IKE_SA can be here only once: see connections.py.
+            self._served_here.append(record)
+            self.failed(attempt, "its IKE_SA is here under another id", now_ns=now_ns)
+            return
         if attempt.is_quiet and not self._has_ike_daemon:
             # Nothing is installed before it answers, and nothing could be afterwards.
             self.failed(attempt, "the IKE daemon is down", now_ns=now_ns)
@@ -355,7 +361,7 @@ class Takeovers(Part):
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._open_doors.seen_at(attempt.client, known, now_ns=now_ns)
         if self._provisional.install(attempt, record, remote=remote):
-            self._listen(attempt, record)
+            self._listen(attempt, record.state.ike_sa.spis)
             if attempt.is_quiet:
                 self.fire(attempt, Event.INSTALLED, now_ns=now_ns)
         else:
@@ -374,6 +380,11 @@ class Takeovers(Part):
     def called_quietly(self) -> list[tuple[ClientId, int]]:
         """Clients that are, or were and are held, and since when."""
         return list(self._quiet_ns.items())
+
+    def take_served_here(self) -> list[ClientRecord]:
+        """Records that were to be installed since the last call, and have IKE_SAs of owned clients."""
+        records, self._served_here = self._served_here, []
+        return records
 
     def _redirect(self, attempt: Attempt, now_ns: int) -> None:
         attempt.told = True
@@ -509,7 +520,7 @@ class Takeovers(Part):
         if attempt.held_until_ns is None:
             attempt.held_until_ns = now_ns + self._settings.hold_ns
         self._timers.set(attempt.client, min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns))
-        self._listen(attempt, record)
+        self._listen(attempt, record.state.ike_sa.spis)
         if event is Event.UNFIT:
             # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).
             return
@@ -588,15 +599,12 @@ class Takeovers(Part):
         self._timers.cancel(attempt.client)
         self._unclaimed.discard(attempt.client)
         self._queue.discard(attempt.client)
-        if attempt.spis is not None:
-            self._by_spis.pop(attempt.spis, None)
+        self._listen(attempt)
 
-    def _listen(self, attempt: Attempt, record: ClientRecord) -> None:
-        """Lets what the client says on IKE find its way to the attempt."""
-        if attempt.spis is not None:
-            self._by_spis.pop(attempt.spis, None)
-        attempt.spis = record.state.ike_sa.spis
-        self._by_spis[attempt.spis] = attempt.client
+    def _listen(self, attempt: Attempt, *spis: IkeSpis) -> None:
+        """Lets what the client says on these IKE_SAs, and no others, find its way to the attempt."""
+        self._by_spis.replace(attempt.client, attempt.spis, spis)
+        attempt.spis = spis
 
 
 def _refusal_of(attempt: Attempt) -> str:

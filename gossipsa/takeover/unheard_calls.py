@@ -57,8 +57,6 @@ class Call(msgspec.Struct, frozen=True):
     """That the client expects of its gateway, as far as the taker knew."""
     ended_ns: int = 0
     """When the taker left the client to us, or was lost."""
-    remote: Endpoint | None = None
-    """Where the client was heard, if it was."""
     was_told: bool = True
     """False if the other gateway only heard it: one that has changed its network asks all gateways that it
     knows, and stays with the one that answers."""
@@ -81,13 +79,11 @@ class CalledAway:
         remember(self._open, client, call)
 
     def end(self, client: ClientId, call: Call) -> None:
-        """The taker left the client to us. The first word of it counts, but for where the client is."""
+        """The taker left the client to us. The first word of it counts."""
         self._open.pop(client, None)
         known = self._ended.get(client)
         if known is None or (call.was_told and not known.was_told):
             remember(self._ended, client, call)
-        elif call.remote is not None:
-            self._ended[client] = msgspec.structs.replace(known, remote=call.remote)
 
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It failed, left, or began anew: it will never say how its calls ended."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sim.checkers.checker import Checker
+from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import is_owned
 from sim.client import Client
+from sim.cluster import Cluster
+from sim.ike_daemon import DaemonSession
 from sim.ike_session import IkeSession
 
 _SENDINGS_MAX = 4
@@ -19,8 +21,16 @@ class QuestionsAreAnswered(Checker):
     That takes minutes until it is felt: nobody can rekey meanwhile, and then the IKE_SA is given up.
     """
 
+    def __init__(self, cluster: Cluster, patience: Patience) -> None:
+        super().__init__(cluster, patience)
+        self._elsewhere_ns: dict[str, int] = {}
+        """By client, when its gateway's IKE daemon last had it at an address that it had left."""
+
     def sample(self) -> None:
         for client in self.cluster.clients.values():
+            known = self._known(client)
+            if known is not None and known.state.ike_sa.remote != client.endpoint:
+                self._elsewhere_ns[client.name] = self.now_ns
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=_SENDINGS_MAX):
                     raise self.violated(f"{name} asks in vain")
@@ -32,13 +42,20 @@ class QuestionsAreAnswered(Checker):
                     raise self.violated(f"{name} has no answer yet")
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
-        """True if a request was sent more often than that since the last fault."""
-        return session.sendings_since(self.cluster.disturbed_ns) > sendings and is_owned(self.cluster, client)
+        """True if a request was sent more often than that since the last fault, to where the other is."""
+        since_ns = self.cluster.disturbed_ns
+        if session is not client.session:
+            since_ns = max(since_ns, self._elsewhere_ns.get(client.name, 0))
+        return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
+
+    def _known(self, client: Client) -> DaemonSession | None:
+        """What its gateway's IKE daemon has of a client."""
+        daemon = self.cluster.gateway_of(client).ike_daemon
+        return daemon.find_by_ike_sas(client.session.state) if daemon is not None else None
 
     def _asking(self, client: Client) -> Iterator[tuple[str, IkeSession]]:
         """Both sides, if they have the same IKE_SA and hear each other."""
-        own = self.cluster.gateway_of(client)
-        known = own.ike_daemon.find_by_ike_sas(client.session.state) if own.ike_daemon is not None else None
+        own, known = self.cluster.gateway_of(client), self._known(client)
         if (
             known is None
             or client.is_dismissed

@@ -28,8 +28,8 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         name
         for name, record in holders.items()
         if _is_in_step(client, record)
-        # It roamed, and its gateway died before it told the replicas: only who hears it finds it.
-        and (record.remote == str(client.endpoint) or name == own.name)
+        # It roamed, and its gateway died before it told the replicas: only whom it asks something finds it.
+        and (record.remote == str(client.endpoint) or (name == own.name and _will_ask(client)))
         and cluster.can_be_at(client, cluster.hosts[name])
         and (record.role == "owner" or not _has_stale_session(cluster.hosts[name], client))
         and cluster.reaches(cluster.hosts[name], client)
@@ -74,6 +74,10 @@ def is_ignored(own: Host, client: Client) -> bool:
         return False
     # Its last request may be on its way.
     return known.state.ike_sa.message_id_responder < state.ike_sa.message_id_initiator - 1
+
+
+def _will_ask(client: Client) -> bool:
+    return client.asks or client.session.sendings_since(0) > 0
 
 
 def _share_sas(own: Host, client: Client) -> bool:
