@@ -6,6 +6,7 @@ that they rely on.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
@@ -226,6 +227,10 @@ class Clients:
     def takeover_states(self) -> Iterator[tuple[ClientId, State]]:
         """Of all takeovers."""
         return self._coordinator.states()
+
+    def count_takeovers(self) -> Counter[State]:
+        """How many copies are in which of these states."""
+        return self._coordinator.count_states()
 
     @property
     def short_of_copies(self) -> int:
@@ -559,14 +564,15 @@ class Clients:
         for client in self._replicator.take_succeeded():
             self._announcer.tell_former(client)
             self._follow_address(client)
-        for to, message in self._replicator.flush(now_ns=now_ns):
+        is_taking_over = self._coordinator.is_busy(now_ns=now_ns)
+        for to, message in self._replicator.flush(is_taking_over=is_taking_over, now_ns=now_ns):
             self._outbox.send(to, message)
         for client in self._replicator.take_short_of_lanes():
             owned = self._replicator.get(client)
             if owned is not None and owned.whereabouts.contest is None:
                 self._rekeys.schedule(client, now_ns=now_ns)
         # Clients in silence go before the question who could be taken over one day.
-        if not self._coordinator.is_busy(now_ns=now_ns):
+        if not is_taking_over:
             self.fitness.finish(now_ns=now_ns)
         for client in self.fitness.take_able():
             self._coordinator.takeovers.became_fit(client, now_ns=now_ns)

@@ -265,9 +265,7 @@ class Inspection:
         return status
 
     def _roles(self) -> Counter[str]:
-        roles = Counter(
-            state.value for client, state in self._clients.takeover_states() if client in self._store
-        )
+        roles = Counter({state.value: count for state, count in self._clients.count_takeovers().items()})
         roles[_REPLICA_ROLE] += len(self._store) - roles.total()
         roles[_OWNER_ROLE] += len(self._replicator)
         return +roles

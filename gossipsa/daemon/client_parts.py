@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from ipaddress import ip_network
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, SaCounters, ends_of
 from gossipsa.ipsec.traffic_selector import Network, TrafficSelector
 from gossipsa.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
-from gossipsa.kernel.covering_network import covering_network, destination_of
+from gossipsa.kernel.covering_network import covering_network, destination_of, network_of
 from gossipsa.kernel.network_index import is_within
 from gossipsa.replication.obstacles import Obstacle
 
 _HIGHEST_PORT = 65_535
 
 Sas = Mapping[SaId, KernelSa]
+
+SaPair = tuple[SaId, SaId]
+"""The SAs of a CHILD_SA: outbound, inbound."""
 
 Pair = tuple[Network, Network | None]
 """The client's side of some traffic and the gateway's; None for whatever is there."""
@@ -52,7 +54,7 @@ def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
                 dict.fromkeys((remote, source) for source in local if source.version == remote.version)
             )
     carried = [remote for remote, _ in pairs]
-    for address in map(ip_network, state.ike_sa.virtual_addresses):
+    for address in map(network_of, state.ike_sa.virtual_addresses):
         if not any(is_within(address, remote) for remote in carried):
             pairs[address, None] = None
     return tuple(pairs)
@@ -84,7 +86,7 @@ def client_routes(state: ClientState) -> tuple[ClientRoute, ...]:
     """Routes to a client's virtual addresses, and to the networks behind it."""
     towards = state.ike_sa.remote.address
     remote = [(child, tuple(map(covering_network, child.remote_selectors))) for child in state.children]
-    leased = [ip_network(address) for address in state.ike_sa.virtual_addresses]
+    leased = list(map(network_of, state.ike_sa.virtual_addresses))
     behind: dict[Network, None] = dict.fromkeys(leased)
     for child, networks in remote:
         # Neither everything nor the way to the client itself is behind it.
@@ -122,21 +124,28 @@ def _local_selectors(children: Iterable[ChildSa]) -> Iterator[TrafficSelector]:
         yield from child.local_selectors
 
 
+def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
+    """Of every CHILD_SA."""
+    return tuple((outbound_id(state, child), inbound_id(state, child)) for child in state.children)
+
+
+def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:
+    """None unless both SAs are in the kernel."""
+    outbound, inbound = sas.get(pair[0]), sas.get(pair[1])
+    if outbound is None or inbound is None:
+        return None
+    return SaCounters(
+        outbound_spi=pair[0].spi,
+        inbound_spi=pair[1].spi,
+        sent=outbound.sent,
+        received=inbound.received,
+        window_bitmap=inbound.window_bitmap,
+    )
+
+
 def counters_in(sas: Sas, state: ClientState) -> tuple[SaCounters, ...]:
     """Counters of every CHILD_SA both of whose SAs are in the kernel."""
-    found = []
-    for child in children_in(sas, state):
-        outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
-        found.append(
-            SaCounters(
-                outbound_spi=child.outbound_spi,
-                inbound_spi=child.inbound_spi,
-                sent=outbound.sent,
-                received=inbound.received,
-                window_bitmap=inbound.window_bitmap,
-            )
-        )
-    return tuple(found)
+    return tuple(found for pair in sa_pairs(state) if (found := counters_of(sas, pair)) is not None)
 
 
 def children_in(sas: Sas, state: ClientState) -> tuple[ChildSa, ...]:

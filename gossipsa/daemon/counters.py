@@ -9,7 +9,7 @@ import trio
 from gossipsa.core.effects import Report
 from gossipsa.core.inputs import CountersRead, Input
 from gossipsa.daemon.backends import Backends
-from gossipsa.daemon.client_parts import counters_in
+from gossipsa.daemon.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.number_keeper import NumberKeeper
 from gossipsa.errors import KernelError
@@ -49,7 +49,9 @@ class CounterReader:
         self._counts = counts
         self._report = report
         self._clients: dict[ClientId, ClientState] = {}
-        self._last: dict[tuple[int, int], tuple[int, int]] = {}
+        self._pairs: dict[ClientId, tuple[SaPair, ...]] = {}
+        self._last: dict[int, SaCounters] = {}
+        """By inbound SPI."""
         self._awaited = trio.Event()
         """Set by the first client."""
         self._is_failing = False
@@ -58,10 +60,12 @@ class CounterReader:
     def follow(self, client: ClientId, state: ClientState) -> None:
         """This gateway serves the client: its numbers count."""
         self._clients[client] = state
+        self._pairs[client] = sa_pairs(state)
         self._awaited.set()
 
     def forget(self, client: ClientId) -> None:
         self._clients.pop(client, None)
+        self._pairs.pop(client, None)
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Read until cancelled, as long as there are clients."""
@@ -88,15 +92,16 @@ class CounterReader:
         self._look_for_reuse(sas)
         await self._numbers.fence_creators(self._clients, sas)
         changed: list[SaCounters] = []
-        seen: dict[tuple[int, int], tuple[int, int]] = {}
-        for index, state in enumerate(tuple(self._clients.values()), start=1):
+        seen: dict[int, SaCounters] = {}
+        for index, pairs in enumerate(tuple(self._pairs.values()), start=1):
             if index % _CLIENTS_AT_ONCE == 0:
                 await trio.lowlevel.checkpoint()
-            for counters in counters_in(sas, state):
-                key = (counters.outbound_spi, counters.inbound_spi)
-                seen[key] = (counters.sent, counters.received)
-                if self._last.get(key) != seen[key]:
-                    changed.append(counters)
+            for pair in pairs:
+                counters = counters_of(sas, pair)
+                if counters is not None:
+                    seen[counters.inbound_spi] = counters
+                    if self._last.get(counters.inbound_spi) != counters:
+                        changed.append(counters)
         self._last = seen
         return [
             CountersRead(counters=tuple(changed[start : start + _COUNTERS_A_READING_MAX]))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 import threading
 import time
 from collections import Counter
@@ -27,6 +28,7 @@ LineFormat = Literal["text", "json"]
 _LINES_A_SECOND_MAX = 200
 """Of one event that names no client: strangers can cause some of them at will."""
 _CLIENT_LINES_A_SECOND_MAX = 20_000
+_SYNTAX = re.compile(r'[ "=\\]')
 
 
 class EventLine(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -214,7 +216,7 @@ def open_events_file(configuration: LogConfiguration) -> AppendedFile | None:
 
 
 def _quoted(value: str) -> str:
-    if value and not any(character in ' "=\\' or not character.isprintable() for character in value):
+    if value and value.isprintable() and not _SYNTAX.search(value):
         return value
     # JSON's escapes keep a line one line; they leave out what only moves the cursor or the direction.
     return plain(msgspec.json.encode(value).decode())

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import lru_cache
 
 from gossipsa.errors import CallerError
 
@@ -85,15 +86,8 @@ class ReplayWindow:
     def to_ring(self) -> tuple[int, ...]:
         """Return the bitmap as Linux keeps it; see `from_ring`."""
         width, top = self.window_packets, self.top_sequence
-        if not self.bitmap:
-            # As of every outbound SA.
-            return (0,) * -(-width // 32)
         bitmap = self.bitmap if top >= width else self.bitmap & (1 << top) - 1
-        # The bit of age 0 comes to stand at width - 1, that of age 1 below it, ...
-        mirrored = int(f"{bitmap:0{width}b}"[::-1], 2)
-        turned = mirrored << top % width
-        ring = (turned | turned >> width) & (1 << width) - 1
-        return tuple(ring >> 32 * index & (_U32 - 1) for index in range(-(-width // 32)))
+        return _ring(bitmap, top % width, width)
 
     @property
     def _sequence_max(self) -> int:
@@ -168,3 +162,12 @@ class ReplayWindow:
         set_field(window, "top_sequence", top_sequence)
         set_field(window, "bitmap", bitmap)
         return window
+
+
+@lru_cache(maxsize=256)
+def _ring(bitmap: int, turn: int, width: int) -> tuple[int, ...]:
+    """Most windows have no gaps, and so there are few different ones."""
+    # The bit of age 0 comes to stand at width - 1, that of age 1 below it, ...
+    turned = int(f"{bitmap:0{width}b}"[::-1], 2) << turn
+    ring = (turned | turned >> width) & (1 << width) - 1
+    return tuple(ring >> 32 * index & (_U32 - 1) for index in range(-(-width // 32)))

@@ -23,14 +23,14 @@ UNLIMITED_PACKETS = 2**64 - 1
 """XFRM_INF: no limit."""
 
 
-class SaId(msgspec.Struct, frozen=True, order=False):
+class SaId(msgspec.Struct, frozen=True, order=False, gc=False, cache_hash=True):
     """What names an ESP SA in a kernel (RFC 4301 section 4.1): SPI and destination."""
 
     spi: int
     destination: IpAddress
 
 
-class KernelSa(msgspec.Struct, frozen=True, kw_only=True):
+class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """An ESP SA as the kernel reports it. No keys: a dump that shows them drops them."""
 
     id: SaId

@@ -9,6 +9,8 @@ from gossipsa.replication.counter_delivery import CounterDelivery
 
 RECORDS_A_FRAME_MAX = 32
 """So many are some 8 ms of work for the replica: other messages have their turn in between."""
+_UNDER_WAY_BESIDE_CLAIMS_MAX = 4 * RECORDS_A_FRAME_MAX
+"""Claims and their answers wait in one stream with these records, and clients wait for them in silence."""
 _GATHER_NS = 5_000_000
 """Between two frames to one replica, unless the second is full: what many clients change goes together."""
 _GATHER_BUSY_NS = 20_000_000
@@ -32,6 +34,7 @@ class Delivery:
         """Of whom a version was sent and is unacknowledged, in the order of sending, and when it was."""
         self._framed_ns: int | None = None
         """When records went last."""
+        self._is_beside_claims = False
         self._looked_ns = 0
         """When it was last asked what is due."""
         self._answered_ns = 0
@@ -63,8 +66,9 @@ class Delivery:
             self._answered_ns = max(self._answered_ns, sent_ns)
             self._heard_ns = None
 
-    def take_due(self, *, now_ns: int) -> list[ClientId]:
+    def take_due(self, *, is_beside_claims: bool = False, now_ns: int) -> list[ClientId]:
         """Clients of whom the replica is to be told now: they count as sent."""
+        self._is_beside_claims = is_beside_claims
         self._looked_ns = now_ns
         if self._heard_ns is None:
             self._heard_ns = now_ns
@@ -107,7 +111,10 @@ class Delivery:
         return found
 
     def _room(self) -> int:
-        return self._settings.unacknowledged_records_max - len(self._under_way)
+        most = self._settings.unacknowledged_records_max
+        if self._is_beside_claims:
+            most = min(most, _UNDER_WAY_BESIDE_CLAIMS_MAX)
+        return most - len(self._under_way)
 
     def _lost_ns(self, sent_ns: int) -> int:
         """When what was sent at that time, and is not acknowledged, counts as lost.

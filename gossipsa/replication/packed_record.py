@@ -14,7 +14,14 @@ import msgspec
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress, Secret
 from gossipsa.ipsec.security_association import IkeSa, SaCounters
 from gossipsa.replication.interning import Interned
-from gossipsa.replication.record import ClientRecord, KeyNumbers, Version, newer_counters
+from gossipsa.replication.record import (
+    ClientRecord,
+    KeyNumbers,
+    Version,
+    follows,
+    newer_counters,
+    received_by,
+)
 from gossipsa.wire.codec import Decoder, encode
 
 _SHARED_MAX = 8_192
@@ -87,7 +94,7 @@ class PackedRecord(msgspec.Struct, gc=False):
     @property
     def received(self) -> int:
         """Sum of the highest numbers received on the client's SAs."""
-        return sum(entry.received for entry in self.read_counters())
+        return received_by(self.read_counters())
 
     def unpack(self) -> ClientRecord:
         """The record as it stands."""
@@ -119,15 +126,20 @@ class PackedRecord(msgspec.Struct, gc=False):
         """What it says of keys, and by what it differs from another one."""
         return _OUTLINE(self.data)
 
-    def count(self, counters: tuple[SaCounters, ...]) -> None:
-        """Takes newer counters, as `ClientRecord.with_counters`."""
-        known = {entry.outbound_spi: entry for entry in self.read_counters()}
+    def count(self, counters: tuple[SaCounters, ...]) -> bool:
+        """Takes newer counters, as `ClientRecord.with_counters`. True if more was received than before."""
+        before = self.read_counters()
+        if follows(before, counters):
+            self.counters = encode(counters)
+            return before[0].received < counters[0].received
+        known = {entry.outbound_spi: entry for entry in before}
         if all(entry.outbound_spi in known for entry in counters):
             merged = newer_counters(known, counters)
         else:
             # Only the record tells whether it has such an SA.
             merged = self.unpack().with_counters(counters).counters
         self.counters = encode(merged) if merged else b""
+        return received_by(before) < received_by(merged)
 
     def read_counters(self) -> tuple[SaCounters, ...]:
         return _DECODE_COUNTERS(self.counters) if self.counters else ()

@@ -168,6 +168,13 @@ class ClientRecord(Value, frozen=True):
 
     def with_counters(self, counters: tuple[SaCounters, ...]) -> ClientRecord:
         """The record with newer counters; a number never goes back."""
+        children = self.state.children
+        if (
+            follows(self.counters, counters)
+            and children
+            and children[-1].outbound_spi == counters[0].outbound_spi
+        ):
+            return msgspec.structs.replace(self, counters=counters)
         spis = {child.outbound_spi for child in self.state.children}
         known = {entry.outbound_spi: entry for entry in self.counters if entry.outbound_spi in spis}
         newer = (entry for entry in counters if entry.outbound_spi in spis)
@@ -183,6 +190,19 @@ class ClientRecord(Value, frozen=True):
 
     def counters_of(self, outbound_spi: int) -> SaCounters | None:
         return next((entry for entry in self.counters if entry.outbound_spi == outbound_spi), None)
+
+
+def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> bool:
+    """True for what comes each second of nearly every client: newer numbers of its one CHILD_SA."""
+    if len(known) != 1 or len(counters) != 1:
+        return False
+    old, new = known[0], counters[0]
+    return old.outbound_spi == new.outbound_spi and (new.received, new.sent) >= (old.received, old.sent)
+
+
+def received_by(counters: tuple[SaCounters, ...]) -> int:
+    """Sum of the highest numbers received on a client's SAs: grows while it sends."""
+    return counters[0].received if len(counters) == 1 else sum(entry.received for entry in counters)
 
 
 def newer_counters(known: dict[int, SaCounters], counters: Iterable[SaCounters]) -> tuple[SaCounters, ...]:

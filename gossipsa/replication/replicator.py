@@ -41,7 +41,7 @@ from gossipsa.replication.messages import (
 )
 from gossipsa.replication.owned_index import OwnedIndex
 from gossipsa.replication.owned_record import Copy, OwnedRecord
-from gossipsa.replication.record import ClientRecord, KeyNumbers
+from gossipsa.replication.record import ClientRecord, KeyNumbers, received_by
 from gossipsa.replication.refusals import Refusals
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.replication.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
@@ -445,20 +445,22 @@ class Replicator:
             or not self._ledger.book((record.client, key.outbound_spi, key.creator)).give()[1]
         )
 
-    def update_counters(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
-        """New sequence numbers of an owned client: much cheaper than a new state."""
-        owned = self._owned.get(client)
-        if owned is not None:
-            record = owned.record.with_counters(counters)
-            if record.counters != owned.record.counters:
-                owned.record = record
-                for holder in owned.copies:
-                    self._delivery(holder).counters.add(client)
+    def update_counters(self, client: ClientId, counters: tuple[SaCounters, ...]) -> bool:
+        """New sequence numbers of an owned client: much cheaper than a new state.
 
-    def received(self, client: ClientId) -> int:
-        """Sum of the highest numbers received on an owned client's SAs: grows while the client sends."""
+        Returns:
+            True if more was received of it than before.
+        """
         owned = self._owned.get(client)
-        return sum(entry.received for entry in owned.record.counters) if owned is not None else 0
+        if owned is None:
+            return False
+        before, record = owned.record.counters, owned.record.with_counters(counters)
+        if record.counters == before:
+            return False
+        owned.record = record
+        for holder in owned.copies:
+            self._delivery(holder).counters.add(client)
+        return received_by(before) < received_by(record.counters)
 
     def hear_acknowledgement(self, sender: Holder, message: AcknowledgeRecords) -> list[ClientId]:
         """Returns the clients of which `sender` has the latest version now."""
@@ -560,7 +562,7 @@ class Replicator:
         if self._to_place:
             self._place_some()
 
-    def flush(self, *, now_ns: int) -> Outbox:
+    def flush(self, *, is_taking_over: bool = False, now_ns: int) -> Outbox:
         """Everything that is due to be sent."""
         out: Outbox = []
         self._flushed_ns = now_ns
@@ -568,7 +570,7 @@ class Replicator:
             self._note_copies(self._owned[client], now_ns=now_ns)
         self._touched.clear()
         for holder, delivery in self._deliveries.items():
-            clients = delivery.take_due(now_ns=now_ns)
+            clients = delivery.take_due(is_beside_claims=is_taking_over, now_ns=now_ns)
             if clients:
                 self._tell(holder, clients, out)
             counted = delivery.counters.take_due(now_ns=now_ns)

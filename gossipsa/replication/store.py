@@ -39,6 +39,8 @@ class RecordStore:
         self._records: dict[ClientId, PackedRecord] = {}
         self._parts: Counter[GatewayName] = Counter()
         """By owner."""
+        self._counts: Counter[GatewayName] = Counter()
+        """Records, by owner."""
         self._of_owner: dict[GatewayName, dict[int, dict[ClientId, None]]] = {}
         """By owner and shard."""
         self._activities = 0
@@ -75,6 +77,9 @@ class RecordStore:
 
     def has_any_of(self, owner: GatewayName) -> bool:
         return owner in self._of_owner
+
+    def count_of(self, owner: GatewayName) -> int:
+        return self._counts[owner]
 
     def clients_of(self, owner: GatewayName) -> tuple[ClientId, ...]:
         return tuple(client for shard in self._of_owner.get(owner, {}).values() for client in shard)
@@ -237,11 +242,8 @@ class RecordStore:
         kept = self._records.get(update.client)
         if kept is None:
             return None
-        if kept.epoch == update.epoch:
-            before = kept.received
-            kept.count(update.counters)
-            if before < kept.received:
-                self._note_activity(kept)
+        if kept.epoch == update.epoch and kept.count(update.counters):
+            self._note_activity(kept)
         return kept.unpack() if kept.epoch > update.epoch else None
 
     def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
@@ -288,6 +290,7 @@ class RecordStore:
     def _link(self, record: ClientRecord, packed: PackedRecord) -> None:
         self._records[record.client] = packed
         self._parts[packed.owner] += packed.parts
+        self._counts[packed.owner] += 1
         shard = shard_of(record.client, owner=packed.owner)
         self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[record.client] = None
         self._of_address.replace(record.client, (), packed_addresses(record.state))
@@ -298,8 +301,9 @@ class RecordStore:
         packed = self._records.pop(record.client)
         self._lately_read.forget(record.client)
         self._parts[packed.owner] -= packed.parts
-        if not self._parts[packed.owner]:
-            del self._parts[packed.owner]
+        self._counts[packed.owner] -= 1
+        if not self._counts[packed.owner]:
+            del self._parts[packed.owner], self._counts[packed.owner]
         shards = self._of_owner[packed.owner]
         number = shard_of(record.client, owner=packed.owner)
         del shards[number][record.client]

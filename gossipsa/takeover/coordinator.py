@@ -7,6 +7,7 @@ What follows from an event is in takeovers.py.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 
 from gossipsa.core.effects import CloseWindow
@@ -87,6 +88,13 @@ class Coordinator(Part):
         for client in self._dead_gateways:
             if client not in self.takeovers:
                 yield client, State.WAITING
+
+    def count_states(self) -> Counter[State]:
+        """Of clients that have a copy here. Those that wait may be very many, and are not looked at."""
+        begun = [attempt for attempt in self.takeovers if attempt.client in self._store]
+        counts = Counter(attempt.state for attempt in begun)
+        counts[State.WAITING] += self._dead_gateways.count_unbegun(Counter(each.owner for each in begun))
+        return counts
 
     def has_installed(self, client: ClientId) -> bool:
         """True if what IKE daemon and kernel have of a client, or may have, is there for a takeover."""

@@ -73,6 +73,13 @@ class DeadGateways(Part):
         """Clients that are yet to be begun with."""
         return (client for dead in self._gateways.values() for client in dead.unbegun if client in self)
 
+    def count_unbegun(self, begun: Counter[GatewayName]) -> int:
+        """How many those are, if so many copies of each owner have a takeover."""
+        return sum(
+            max(0, min(len(dead.unbegun), self._store.count_of(name) - begun[name]))
+            for name, dead in self._gateways.items()
+        )
+
     def suspected(self, name: GatewayName) -> bool:
         """Asks its IKE daemon ahead of the verdict. Returns False if that is under way, or has no purpose."""
         if name in self._gateways or not self._may_have_clients_of(name):

@@ -85,9 +85,7 @@ class OwnClients(Part):
             if client is not None:
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
-            before = self._replicator.received(client)
-            self._replicator.update_counters(client, tuple(entries))
-            if self._replicator.received(client) > before:
+            if self._replicator.update_counters(client, tuple(entries)):
                 self._conflicts.hear(client, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool) -> None:

@@ -34,6 +34,8 @@ next claims are answered. With all claimed at once, the first would wait for the
 
 _CLAIM_ANSWER_MAX_NS = 500_000_000
 """Whoever takes longer is not reached by us, or is found dead soon."""
+_CLAIM_WORK_MAX_NS = 20_000_000
+"""The same a client, if many are claimed: the holder takes over as many itself."""
 _ANSWERED_WITHIN_NS = 500_000_000
 """A client that took longer did not hear us at first, which says nothing of others."""
 
@@ -334,7 +336,8 @@ class Takeovers(Part):
 
     def claim_answered(self, attempt: Attempt, name: GatewayName, *, now_ns: int) -> None:
         """A holder took so long to answer, or has not answered yet."""
-        self._claim_answer_ns[name] = min(now_ns - attempt.claimed_ns, _CLAIM_ANSWER_MAX_NS)
+        longest_ns = max(_CLAIM_ANSWER_MAX_NS, self._claimed * _CLAIM_WORK_MAX_NS)
+        self._claim_answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
     def _whom_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
         """The other holders that are live; all gateways that are, once the record may have been overtaken."""

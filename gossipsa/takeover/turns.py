@@ -29,6 +29,8 @@ _NEAR_NS = 20 * _MS
 """Clients notice no difference between gateways that are so near each other."""
 _AT_WORK_NS = 500 * _MS
 """Who claimed one of a gateway's clients so lately goes on with the others."""
+_AT_WORK_WITH_MANY_NS = 3_000 * _MS
+"""The same if it has very many to take: it is slow, and two that call the same clients are slower."""
 
 
 class Turns(Part):
@@ -37,8 +39,8 @@ class Turns(Part):
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
         self._random = shared.random
-        self._claimed_ns: dict[tuple[GatewayName, GatewayName], int] = {}
-        """By owner and claimer, when a client was last claimed."""
+        self._at_work_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
+        """By owner and claimer, until when the next claim is expected."""
 
     def sharing(self, replicas: tuple[Holder, ...], address: IpAddress) -> list[Holder]:
         """Which of them may divide very many clients among themselves; nobody, if the address decides."""
@@ -68,12 +70,15 @@ class Turns(Part):
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Another gateway is at a client of a dead one."""
-        self._claimed_ns[owner, by] = now_ns
+        at_work_ns = _AT_WORK_WITH_MANY_NS if self._store.count_of(owner) > _SHARED_MIN else _AT_WORK_NS
+        self._at_work_until_ns[owner, by] = max(
+            now_ns + at_work_ns, self._at_work_until_ns.get((owner, by), 0)
+        )
 
     def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[Holder, ...]) -> int:
         """How long replicas before us are likely to be at the clients of a dead gateway; 0 if none is."""
-        claimed_ns = [self._claimed_ns.get((owner, holder.gateway)) for holder in self._nearer(replicas)]
-        return max((each + _AT_WORK_NS for each in claimed_ns if each is not None), default=0)
+        nearer = self._nearer(replicas)
+        return max((self._at_work_until_ns.get((owner, holder.gateway), 0) for holder in nearer), default=0)
 
     def _nearer(self, replicas: tuple[Holder, ...]) -> list[Holder]:
         nearer = []

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import gc
+import time
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -25,8 +27,11 @@ class Loop:
 
 
 @pytest.fixture(autouse=True)
-def _as_before() -> Iterator[None]:
+def _as_before(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    thresholds = gc.get_threshold()
+    monkeypatch.setattr(collector, "_next_thaw_s", [0.0])
     yield
+    gc.set_threshold(*thresholds)
     gc.callbacks.remove(collector._freeze)
     gc.unfreeze()
     gc.collect()
@@ -75,5 +80,9 @@ def test_cycles_that_come_loose_late_are_found_where_there_is_not_very_much(
     collector.freeze_survivors()
     gc.collect()
     del loop
+    gc.collect()
+    assert Loop.alive
+    later_s = time.monotonic() + collector.THAW_INTERVAL_S
+    monkeypatch.setattr(collector, "time", SimpleNamespace(monotonic=lambda: later_s))
     gc.collect()
     assert not Loop.alive

@@ -20,7 +20,7 @@ from gossipsa.core.inputs import (
 from gossipsa.identifiers import BootId, Epoch, Holder
 from gossipsa.ipsec.security_association import Identity, SaCounters
 from gossipsa.replication.messages import ReturnRecords
-from gossipsa.replication.record import ClientRecord
+from gossipsa.replication.record import ClientRecord, received_by
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.replication.shards import SHARD_COUNT
 from gossipsa.replication.store import key_ids
@@ -241,4 +241,6 @@ def test_numbers_come_with_their_client(records: list[ClientRecord]) -> None:
     anew.feed(ClientsAdopted(clients=tuple(record.client for record in records), absent=(), counters=numbers))
     anew.pass_time(SECOND)
     replicator = anew.core._clients._replicator
-    assert [replicator.received(record.client) for record in records] == list(range(CLIENTS))
+    assert [received_by(replicator.get(record.client).record.counters) for record in records] == list(
+        range(CLIENTS)
+    )

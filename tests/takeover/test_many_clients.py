@@ -68,3 +68,16 @@ def test_verdict_makes_a_taker_begin_with_no_more_clients_than_are_installed_at_
     # The other replica may have begun with its share.
     assert roles["claiming"] == 64
     assert roles["waiting"] + roles["yielded"] == _CLIENTS - 64
+
+
+def test_status_counts_those_that_wait_as_it_lists_them() -> None:
+    cores = mesh_with_clients(_CLIENTS, cost_ns=100_000)
+    cores.kill(OWNER)
+    seen = set()
+    for _ in range(12):
+        for _ in cores.run(for_ns=_S // 10):
+            pass
+        status = cores.cores[TAKER].status(now_ns=cores.now_ns)
+        assert status.roles == Counter(client.role for client in status.clients)
+        seen.update(status.roles)
+    assert {"replica", "waiting", "yielded"} <= seen

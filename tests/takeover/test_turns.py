@@ -31,7 +31,7 @@ class Replica:
     def __init__(self, clients: int) -> None:
         shared = make_shared(ME, peers=NearerLives())
         self.turns = Turns(shared)
-        self.clients = [ClientId(bytes([number]) * 16) for number in range(clients)]
+        self.clients = [ClientId(number.to_bytes(16, "big")) for number in range(clients)]
         for number, client in enumerate(self.clients):
             record = ClientRecord(
                 client=client,
@@ -70,3 +70,11 @@ def test_whoever_is_at_work_keeps_all_of_its_clients_and_what_it_leaves_is_taken
     assert len(taken) == 5
     replica.turns.claimed(OWNER.gateway, by=NEARER.gateway, now_ns=11 * SECOND)
     assert list(replica.unbegun.take(64, now_ns=11 * SECOND)) == []
+
+
+def test_whoever_takes_very_many_keeps_them_though_its_claims_come_seconds_apart() -> None:
+    few, many = Replica(8), Replica(600)
+    for replica in (few, many):
+        replica.turns.claimed(OWNER.gateway, by=NEARER.gateway, now_ns=0)
+    assert few.turns.nearer_at_work_until_ns(OWNER.gateway, (NEARER, ME)) < SECOND
+    assert 2 * SECOND < many.turns.nearer_at_work_until_ns(OWNER.gateway, (NEARER, ME)) < 5 * SECOND

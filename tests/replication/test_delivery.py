@@ -1,0 +1,22 @@
+"""How many records are under way to one replica."""
+
+from gossipsa.core.settings import ReplicationSettings
+from gossipsa.identifiers import ClientId
+from gossipsa.replication.delivery import Delivery
+
+CLIENTS = [ClientId(number.to_bytes(16, "big")) for number in range(2_000)]
+
+
+def test_few_records_wait_in_a_stream_before_claims_and_all_go_in_the_end():
+    settings = ReplicationSettings()
+    delivery = Delivery(settings)
+    for client in CLIENTS:
+        delivery.add(client)
+    first = delivery.take_due(is_beside_claims=True, now_ns=0)
+    assert first == CLIENTS[:128]
+    assert delivery.take_due(is_beside_claims=True, now_ns=1) == []
+    assert delivery.next_deadline_ns() == settings.resend_interval_ns
+    for client in first[:32]:
+        delivery.acknowledged(client)
+    assert delivery.take_due(is_beside_claims=True, now_ns=2) == CLIENTS[128:160]
+    assert delivery.take_due(now_ns=3) == CLIENTS[160 : 32 + settings.unacknowledged_records_max]
