@@ -426,6 +426,9 @@ class Host:
 
     def _tell_limits(self) -> None:
         for event in self.kernel.take_limit_events():
+            if self.ike_daemon is not None and self.process is None:
+                # Where gossipsa runs, it asks for the same.
+                self.ike_daemon.sa_expires(event.id.spi)
             self._feed_soon(
                 inputs.PacketLimitReached(
                     outbound_spi=event.id.spi, destination=event.id.destination, hard=event.hard

@@ -170,6 +170,11 @@ class SimulatedIkeDaemon:
         for child in known.state.children:
             known.session.rekey_child(child.outbound_spi)
 
+    def sa_expires(self, outbound_spi: int) -> None:
+        """The kernel tells charon too when an SA comes to its limit, and charon replaces the CHILD_SA."""
+        for known in self._sessions:
+            known.session.rekey_child(outbound_spi)
+
     def forget(self, known: DaemonSession) -> None:
         """Drops a client without telling it."""
         known.session.close()

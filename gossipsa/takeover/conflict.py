@@ -179,12 +179,13 @@ class Conflicts(Part):
         self._rekeys.schedule(record.client, now_ns=now_ns)
         return asserted
 
-    def rival_yielded(self, client: ClientId, gateway: GatewayName) -> None:
+    def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
         """Another gateway leaves the client to us."""
         owned = self._replicator.get(client)
         contest = owned.whereabouts.contest if owned is not None else None
         if owned is not None and contest is not None and contest.rival.gateway == gateway:
             self._settle(owned)
+            self._rekeys.replace_keys(client, now_ns=now_ns)
 
     def take_silent(self) -> dict[ClientId, Rival]:
         """Clients that are to be asked whether they are here: they connected twice, and say nothing."""

@@ -159,6 +159,18 @@ class Connections(Part):
             elif is_newest and not self._had_several(old):
                 self._end(old, record, now_ns)
 
+    def hear_of_ike_sa(self, other: Ownership, *, now_ns: int) -> None:
+        """A gateway owns a client that we do not know by that id. We may have its IKE_SA under another one,
+        and no copy of either record is anywhere to show it."""
+        if other.obeyed is None or other.connection is not None:
+            return
+        client = self._replicator.index.with_ike_sa(other.obeyed.spis)
+        owned = self._replicator.get(client) if client is not None else None
+        if owned is not None:
+            theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
+            rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
+            self._conflicts.meet(owned, rival, now_ns=now_ns)
+
     def is_same(self, owned: OwnedRecord, other: Ownership) -> bool:
         """True if another gateway is known to have the very same connection under another id."""
         if other.connection is None:

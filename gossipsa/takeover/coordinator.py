@@ -71,7 +71,9 @@ class Coordinator(Part):
             called_owners=called_owners,
             open_doors=open_doors,
         )
-        self._claims_of_others = ClaimsOfOthers(shared, takeovers=self.takeovers)
+        self._claims_of_others = ClaimsOfOthers(
+            shared, takeovers=self.takeovers, dead_gateways=self._dead_gateways
+        )
 
     # What the composition asks
 
@@ -166,6 +168,7 @@ class Coordinator(Part):
     def _rival_ended(self, name: GatewayName, now_ns: int) -> None:
         """Whatever a gateway was taking over, it takes over no more."""
         for attempt in [each for each in self.takeovers if each.rival == name]:
+            attempt.has_lost_rival = True
             self.takeovers.rival_ended(attempt, now_ns=now_ns)
 
     def address_came(self, address: IpAddress, *, now_ns: int) -> None:
@@ -205,7 +208,8 @@ class Coordinator(Part):
 
     def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
         answers = tuple(
-            self._claims_of_others.answer(sender, claim, now_ns=now_ns) for claim in message.claims
+            self._claims_of_others.answer(sender, claim, owner=message.owner, now_ns=now_ns)
+            for claim in message.claims
         )
         self._outbox.send(sender.gateway, AnswerClaims(answers=answers))
         self._claims_of_others.tell_of_releases(sender, message)
@@ -427,12 +431,14 @@ class Coordinator(Part):
 class ClaimsOfOthers(Part):
     """Judges them. What is granted is a promise: we yield, and claim under a higher epoch if at all."""
 
-    def __init__(self, shared: Shared, *, takeovers: Takeovers) -> None:
+    def __init__(self, shared: Shared, *, takeovers: Takeovers, dead_gateways: DeadGateways) -> None:
         super().__init__(shared)
         self.takeovers = takeovers
+        self._dead_gateways = dead_gateways
 
-    def answer(self, sender: Holder, claim: ClientClaim, *, now_ns: int) -> ClaimAnswer:
-        verdict, known = self._judge(sender, claim, now_ns)
+    def answer(self, sender: Holder, claim: ClientClaim, *, owner: GatewayName, now_ns: int) -> ClaimAnswer:
+        """`owner`: whom the claimer takes for the client's owner, and for dead."""
+        verdict, known = self._judge(sender, claim, owner, now_ns)
         return ClaimAnswer(client=claim.client, claimed=claim.epoch, verdict=verdict, known=known)
 
     def tell_of_releases(self, sender: Holder, message: Claim) -> None:
@@ -447,7 +453,9 @@ class ClaimsOfOthers(Part):
             if holder != sender:
                 self._outbox.send(holder.gateway, ReleaseRecords(versions=released))
 
-    def _judge(self, sender: Holder, claim: ClientClaim, now_ns: int) -> tuple[Verdict, Epoch]:
+    def _judge(
+        self, sender: Holder, claim: ClientClaim, owner: GatewayName, now_ns: int
+    ) -> tuple[Verdict, Epoch]:
         """The verdict, and the highest epoch that we know."""
         owned = self._replicator.get(claim.client)
         if owned is not None:
@@ -465,6 +473,13 @@ class ClaimsOfOthers(Part):
         if not released and self._peers.is_alive(record.owner) and record.owner != sender.gateway:
             # It may have told the claimer that it has nothing of the client, and not know that we wait too.
             self.takeovers.remind_restarted_owner(record)
+            return Verdict.OWNER_ALIVE, record.epoch
+        if (
+            not released
+            and record.owner not in (owner, sender.gateway)
+            and self._dead_gateways.is_vetoed(record.owner)
+        ):
+            # The claimer knows nothing of this owner, and has not asked its IKE daemon.
             return Verdict.OWNER_ALIVE, record.epoch
         if attempt is None:
             attempt = self.takeovers.add(record)

@@ -100,6 +100,10 @@ class DeadGateways(Part):
         """True once its IKE daemon is known to be silent, too."""
         return name in self._gateways and self._gateways[name].begun
 
+    def is_vetoed(self, name: GatewayName) -> bool:
+        """True while its IKE daemon is asked, and not known to be silent."""
+        return name in self._gateways and not self._gateways[name].begun
+
     def address_came(self) -> None:
         """Clients that speak to it hear nobody else: whoever was before us lets go of them."""
         for dead in self._gateways.values():

@@ -215,7 +215,7 @@ class Handovers(Part):
     ) -> None:
         """An owned client may have obeyed a gateway that does not serve it: see `Call`."""
         self._called_away.end(client, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
-        self._conflicts.rival_yielded(client, by.gateway)
+        self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
 
     def ask(self, client: ClientId, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""

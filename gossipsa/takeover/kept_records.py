@@ -291,6 +291,8 @@ class KeptRecords(Part):
             return False
         if ownership.owner == self._me.gateway:
             return False
+        if owned is None and ownership.owner == sender.gateway:
+            self._connections.hear_of_ike_sa(ownership, now_ns=now_ns)
         record = self._store.peek(ownership.client)
         if ownership.owner != sender.gateway:
             if record is not None and record.epoch < ownership.epoch:

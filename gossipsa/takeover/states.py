@@ -262,6 +262,8 @@ class Attempt(msgspec.Struct, eq=False):
     """Holders that have yet to answer our claim."""
     rival: GatewayName | None = None
     """Another replica that is at it."""
+    has_lost_rival: bool = False
+    """True if one that was at it fell silent: it may have the client, and copies of that are anywhere."""
     over: bool = False
     """True if it ends once everything is removed."""
 
@@ -311,7 +313,7 @@ class Attempt(msgspec.Struct, eq=False):
     @property
     def may_be_overtaken(self) -> bool:
         """True if it is so old that others may hold the record in versions that were never seen here."""
-        return self.released or self.is_brought or self.held_until_ns is not None
+        return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
 
 
 class InstallQueue:

@@ -163,7 +163,7 @@ def test_silent_client_that_connected_twice_is_asked_before_it_is_given_up(owner
 
 def test_client_that_the_rival_leaves_to_us_stays(owner: Owner) -> None:
     assert not owner.meet(SPOKE_NS)
-    owner.conflicts.rival_yielded(CLIENT, OTHER)
+    owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
     assert owner.conflicts.next_deadline_ns() is None
     owner.conflicts.tick(now_ns=SPOKE_NS + PATIENCE_NS)
     assert CLIENT in owner.replicator

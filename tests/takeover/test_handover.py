@@ -512,7 +512,7 @@ def test_a_client_that_has_yet_to_decide_between_two_owners_is_not_called_back()
     assert not contested.owner.meet(contested.now_ns)
     contested.pass_time()
     assert contested.redirects() == []
-    contested.owner.conflicts.rival_yielded(CLIENT, OTHER)
+    contested.owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
     contested.pass_time()
     assert contested.redirects() != []
 
