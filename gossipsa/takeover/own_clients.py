@@ -124,7 +124,9 @@ class OwnClients(Part):
 
     def _connected(self, client: ClientId, state: ClientState, now_ns: int) -> None:
         owned = self._replicator.create(client, state)
-        self._conflicts.hear(client, now_ns=now_ns)
+        if state.children or state.uncarried:
+            # Else it was there before us, and has said nothing yet.
+            self._conflicts.hear(client, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
         self._addresses.check(owned.record)
         # Before the client's former connection is taken out, which has the same address.

@@ -10,6 +10,7 @@ from sim.client import Client
 from sim.cluster import Cluster
 from sim.ike_daemon import DaemonSession
 from sim.ike_session import IkeSession
+from sim.observations import ClientMoved, Observation
 
 _SENDINGS_MAX = 4
 """In a network that is well, and with time for whoever has to bring the two in step."""
@@ -21,10 +22,18 @@ class QuestionsAreAnswered(Checker):
     That takes minutes until it is felt: nobody can rekey meanwhile, and then the IKE_SA is given up.
     """
 
+    observes = (ClientMoved,)
+
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._elsewhere_ns: dict[str, int] = {}
         """By client, when its gateway's IKE daemon last had it at an address that it had left."""
+        self._moved_ns: dict[str, int] = {}
+        """By client, when it came to its gateway: what it asked before went to another one."""
+
+    def observe(self, observation: Observation) -> None:
+        if isinstance(observation, ClientMoved):
+            self._moved_ns[observation.client] = self.now_ns
 
     def sample(self) -> None:
         for client in self.cluster.clients.values():
@@ -43,9 +52,8 @@ class QuestionsAreAnswered(Checker):
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """True if a request was sent more often than that since the last fault, to where the other is."""
-        since_ns = self.cluster.disturbed_ns
-        if session is not client.session:
-            since_ns = max(since_ns, self._elsewhere_ns.get(client.name, 0))
+        astray_ns = self._moved_ns if session is client.session else self._elsewhere_ns
+        since_ns = max(self.cluster.disturbed_ns, astray_ns.get(client.name, 0))
         return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
 
     def _known(self, client: Client) -> DaemonSession | None:

@@ -38,6 +38,8 @@ class KeysAreReplaced(Checker):
                 children
                 and children[-1].outbound_spi == outbound_spi
                 and not client.is_dismissed
+                # Nothing is rekeyed before it repeats what it asked elsewhere: charon waits ever longer.
+                and not client.session.is_stuck
                 and own.name == move.destination != self.cluster.started_at[name]
                 and own in self.cluster.running()
                 and own.ike_daemon is not None
