@@ -380,7 +380,10 @@ class Handovers(Part):
                 case HandoverState.OFFERED:
                     handover.deadline_ns = now_ns + _TARGET_PATIENCE_NS
                     if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
+                        known = owned.record.state.ike_sa.message_id_initiator
                         handover.reserved = self._used_message_ids.reserve(handover.client)
+                        # Those of an earlier offer may be left still: our IKE daemon is told nothing then.
+                        handover.is_reserved = owned.record.state.ike_sa.message_id_initiator == known
                     self._offer(handover, now_ns)
                 case HandoverState.MOVING:
                     self._timers.set(handover.client, handover.deadline_ns)

@@ -115,10 +115,12 @@ class UsedMessageIds(Part):
         ike_sa = owned.record.state.ike_sa
         earlier = self.resume(ike_sa.spis)
         left = earlier.message_ids_left() if earlier is not None else range(0)
-        first = left.start if left else ike_sa.message_id_initiator
+        known = ike_sa.message_id_initiator
+        first = left.start if left else known
         redirect = self.stay_here(owned.record, (first,), earlier)
         if redirect is not None:
-            redirect.lead_to(max(ike_sa.message_id_initiator, first + RESERVED))
+            # What our IKE daemon has asked above those that are left, it asks anew above ours.
+            redirect.lead_to(max(known + (known > left.stop), first + RESERVED))
             self.skip(client, redirect)
         return redirect
 
