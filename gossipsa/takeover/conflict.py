@@ -60,7 +60,8 @@ def whose(owned: OwnedRecord, rival: Rival, *, now_ns: int) -> Whose:
         return Whose.BOTH
     if is_heard or owned.whereabouts.contest is not None:
         return Whose.CONTESTED
-    return Whose.UNHEARD if other is None else Whose.CONNECTED_TWICE
+    is_one_ike_sa = other is None and not _has_rekeyed_since(owned, rival)
+    return Whose.UNHEARD if is_one_ike_sa else Whose.CONNECTED_TWICE
 
 
 class Conflicts(Part):
@@ -234,10 +235,11 @@ class Conflicts(Part):
             if owned is None or contest is None:
                 continue
             owned.whereabouts.contest = owned.whereabouts.heard_ns = None
-            if contest.rival.connection is not None and not contest.rival.is_same:
-                self._to_ask[client] = contest.rival
+            rival = contest.rival
+            if (rival.connection is not None and not rival.is_same) or _has_rekeyed_since(owned, rival):
+                self._to_ask[client] = rival
             else:
-                self.give_up(owned, contest.rival, now_ns=now_ns)
+                self.give_up(owned, rival, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return self._patience.next_deadline_ns()
@@ -285,6 +287,13 @@ def has_heard(owned: OwnedRecord, *, since_ns: int) -> bool:
     """True if a client spoke to us after that time."""
     heard_ns = owned.whereabouts.heard_ns
     return heard_ns is not None and heard_ns > since_ns
+
+
+def _has_rekeyed_since(owned: OwnedRecord, rival: Rival) -> bool:
+    """True if we have replaced the IKE_SA on which the client obeyed the rival. A gateway that stood still
+    answers a rekey late: a client that took the answer hears nobody else from then on."""
+    earlier = owned.record.state.ike_sas[:-1]
+    return rival.obeyed is not None and any(each.spis == rival.obeyed.spis for each in earlier)
 
 
 def _is_heard(owned: OwnedRecord, now_ns: int) -> bool:

@@ -492,8 +492,8 @@ class Handovers(Part):
                     last_redirect=redirect.answered,
                     now_ns=now_ns,
                 )
-                if handover.is_called:
-                    # It may have obeyed the target before.
+                if handover.is_called or (rival is not None and rival.connection is None):
+                    # It may have obeyed the target before, or the rival under these keys.
                     self._go_above(kept, now_ns)
             self._used_message_ids.catch_up(
                 client, redirect, taker=handover.target, is_told=not handover.unsent, now_ns=now_ns
