@@ -498,6 +498,10 @@ class Cluster:
         self._mark_served(client.name, gateway)
         self.observe(EspDelivered(client=client.name, gateway=gateway, serial=serial))
 
+    def answerable_since_ns(self, client: Client) -> int:
+        """What a client and its gateway asked each other before may have been lost."""
+        return self.disturbed_ns
+
     def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
         before, after = self._by_ike[source].name, self._by_ike[destination].name
         self.trace.note(client.name, f"moved from {before} to {after}")

@@ -43,7 +43,7 @@ class QuestionsAreAnswered(Checker):
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """True if a request was sent more often than that since the last fault, to where the other is."""
-        since_ns = self.cluster.disturbed_ns
+        since_ns = self.cluster.answerable_since_ns(client)
         if session is not client.session:
             since_ns = max(since_ns, self._elsewhere_ns.get(client.name, 0))
         return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
