@@ -30,6 +30,7 @@ class TicketCluster(Cluster):
     def __init__(self, *args: object, **kwargs: object) -> None:
         super().__init__(*args, **kwargs)  # type: ignore[arg-type]
         self.helpers: dict[str, Keeper] = {}
+        self._moved_ns: dict[str, int] = {}
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         client = super().connect(name, number, gateway)
@@ -37,6 +38,15 @@ class TicketCluster(Cluster):
             self.helpers[name] = Keeper(entropy=self.streams.stream(name, "helper").randbytes)
             self.clock.every(_LOOK_INTERVAL_NS, lambda: self._look(name))
         return client
+
+    def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
+        self._moved_ns[client.name] = self.clock.now_ns
+        super().client_moved(client, source, destination)
+
+    def answerable_since_ns(self, client: Client) -> int:
+        """A client may be asked for its ticket 20 s after the last fault, when it knocks. Until it has come
+        it asks a gateway that is dead."""
+        return max(self.disturbed_ns, self._moved_ns.get(client.name, 0))
 
     def send_to_client_or_gateway(
         self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
