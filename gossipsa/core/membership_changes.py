@@ -62,6 +62,7 @@ class MembershipChanges:
         """Whom the trust list, or the calendar, does not let count any more."""
         for name, refusal in self._trust.take_dropped():
             self._outbox.report("gateway-expelled", gateway=name, detail=refusal.value)
+            self._port.show_trust(name)
             self._port.forget(name)
             self.take(self._swim.expel(name, now_ns=now_ns), now_ns=now_ns)
 

@@ -16,9 +16,9 @@ from gossipsa.mesh.message_codec import read_message, write_message
 from gossipsa.mesh.rare_report import RareReport
 from gossipsa.swim.swim import Swim
 from gossipsa.wire.channel import UNEXPECTED_WELCOME
-from gossipsa.wire.codec import MessageDecodeError
+from gossipsa.wire.codec import MessageDecodeError, encode
 from gossipsa.wire.handshake import is_handshake, is_hello
-from gossipsa.wire.introduction import IntroductionError
+from gossipsa.wire.introduction import INTRODUCTION_BYTES, IntroductionError, trust_datagram
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import NotAtLevelError
 from gossipsa.wire.sessions import (
@@ -154,6 +154,12 @@ class MeshPort:
         self._introductions.move_to(own)
         self._swim.move_to(own, now_ns=now_ns)
         self._outbox.report("mesh-address-changed", detail=f"reached at {own} now")
+
+    def show_trust(self, name: GatewayName) -> None:
+        """A gateway is expelled, and would take us for dead: it hears why, if that fits into a datagram."""
+        endpoint, data = self.endpoint_of(name), trust_datagram(encode(self._keyring.trust))
+        if endpoint is not None and len(data) <= INTRODUCTION_BYTES and not self._is_silent:
+            self._outbox.do(SendDatagram(destination=endpoint, data=data))
 
     def forget(self, name: GatewayName) -> None:
         """A gateway is none of ours any more."""
