@@ -164,7 +164,11 @@ class Clients:
         )
         self._awaited_keys = AwaitedKeys(shared)
         self._newcomers = Newcomers(
-            shared, announcer=self._announcer, conflicts=self._conflicts, connections=self._connections
+            shared,
+            coordinator=self._coordinator,
+            announcer=self._announcer,
+            conflicts=self._conflicts,
+            connections=self._connections,
         )
         self._stray_clients = StrayClients(
             shared,
