@@ -7,6 +7,8 @@ any, two would go on believing it for ever:
 - gossipsa began anew beside an IKE daemon that had gone on with the client. No record came back, and so the
   client has a new id. A gateway from which it was taken, and which stood still, knows it by another one. It
   finds the client by IKE_SA, or by digests of the peer, since the IKE_SA may have been rekeyed.
+- The same, while another gateway calls the client by its ticket, and so by the id that it had. That one gives
+  way: the client is served.
 
 Each gateway is told when it is met, of all that have come, and then of each that comes.
 """
@@ -21,6 +23,7 @@ from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.peer_index import peer_keys
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
+from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.tickets.messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
@@ -34,9 +37,16 @@ class Newcomers(Part):
     """Tells of our own, and hears of those of others."""
 
     def __init__(
-        self, shared: Shared, *, announcer: Announcer, conflicts: Conflicts, connections: Connections
+        self,
+        shared: Shared,
+        *,
+        coordinator: Coordinator,
+        announcer: Announcer,
+        conflicts: Conflicts,
+        connections: Connections,
     ) -> None:
         super().__init__(shared)
+        self._coordinator = coordinator
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
@@ -99,6 +109,7 @@ class Newcomers(Part):
             return
         for found in message.clients:
             if found.version.epoch.boot == sender.boot:
+                self._give_way(sender, found, now_ns)
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
@@ -127,6 +138,17 @@ class Newcomers(Part):
                     )
                 )
         return tuple(told)
+
+    def _give_way(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
+        """Perhaps the client has brought us a ticket that an earlier boot of that gateway wrote."""
+        record = self._store.of_ike_sa(found.ike_sa)
+        if record is None or record.owner != sender.gateway or record.client == found.version.client:
+            return
+        attempt = self._coordinator.takeovers.get(record.client)
+        if attempt is not None and attempt.told:
+            # It may have obeyed us, unheard.
+            self._coordinator.leave_to(record, sender.gateway, found.version)
+        self._coordinator.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
         """Perhaps we have the client too."""
