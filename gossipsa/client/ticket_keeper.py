@@ -26,6 +26,7 @@ from gossipsa.tickets.datagrams import (
     Fetch,
     Issued,
     Outcome,
+    Outdated,
     Result,
     StandBy,
     TicketDatagram,
@@ -104,6 +105,7 @@ class _Kept:
         self.fetch_ns = 0
         self.fetched = b""
         """The last question."""
+        self.fetched_ns = 0
         self.unanswered = 0
         """Questions since the last answer."""
         self.refused = 0
@@ -187,6 +189,8 @@ class TicketKeeper:
             return False
         if datagram.kind is Issued:
             return self._take_ticket(kept, source, datagram, now_ns)
+        if datagram.kind is Outdated:
+            return _take_hint(kept, source, datagram)
         match open_clear(datagram):
             case BringTicket() as asked if _is_place(kept, source, asked.gateway):
                 kept.asking[source] = asked
@@ -266,6 +270,7 @@ class TicketKeeper:
 
     def _fetch(self, kept: _Kept, key: Secret, now_ns: int) -> Outgoing:
         kept.unanswered += 1
+        kept.fetched_ns = now_ns
         is_soon = kept.unanswered <= _SILENT_AFTER
         kept.fetch_ns = now_ns + (_FETCH_AGAIN_NS if is_soon else _FETCH_INTERVAL_NS)
         edition = kept.issued.edition if kept.issued is not None else b""
@@ -299,6 +304,14 @@ class TicketKeeper:
 
 _encoded = lru_cache(maxsize=4096)(encode_clear)
 """The same is said again and again."""
+
+
+def _take_hint(kept: _Kept, source: Endpoint, datagram: TicketDatagram) -> bool:
+    """Its gateway has a better ticket. Who repeats that has it asked once a second."""
+    if kept.key is None or source != kept.connection.gateway or open_sealed(datagram, key=kept.key) is None:
+        return False
+    kept.fetch_ns = min(kept.fetch_ns, kept.fetched_ns + _FETCH_AGAIN_NS)
+    return True
 
 
 def _is_place(kept: _Kept, source: Endpoint, mark: bytes) -> bool:

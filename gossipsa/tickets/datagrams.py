@@ -11,6 +11,7 @@ has: no local user of the client, no host of the network behind it.
 
     client -> its gateway      Fetch         sealed    every minute, and when something changes
     client <- its gateway      Issued        sealed    the ticket, and where it can be used
+    client <- its gateway      Outdated      sealed    fetch another one now
     client -> another gateway  StandBy                 a knock that says by whom the client is served
     client <- another gateway  BringTicket             that one is dead or unknown: here is a cookie
     client -> another gateway  Resume                  the ticket, and a signature over the cookie
@@ -93,6 +94,10 @@ class Issued(Value, frozen=True):
     """True if other gateways can go on with the client by themselves: the ticket is for when they cannot."""
 
 
+class Outdated(Value, frozen=True):
+    """The gateway that serves a client, unasked: there is a better ticket, fetch it."""
+
+
 class StandBy(Value, frozen=True):
     """Client to a gateway at which its ticket can be used, in place of a knock: ask me for my ticket if the
     gateway that serves me is dead."""
@@ -151,7 +156,7 @@ class Outcome(Value, frozen=True):
     """A `Result`; one that is unknown means that the ticket is of no use here."""
 
 
-SealedMessage = Fetch | Issued
+SealedMessage = Fetch | Issued | Outdated
 ClearMessage = StandBy | BringTicket | Resume | Outcome
 
 _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
@@ -162,10 +167,11 @@ _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
     203: BringTicket,
     204: Resume,
     205: Outcome,
+    206: Outdated,
 }
 _NUMBERS = {kind: number for number, kind in _KINDS.items()}
 _FROM_CLIENT = frozenset({Fetch, StandBy, Resume})
-_SEALED = frozenset({Fetch, Issued})
+_SEALED = frozenset({Fetch, Issued, Outdated})
 _DECODERS: dict[type, Decoder[SealedMessage | ClearMessage]] = {
     kind: Decoder(kind) for kind in _KINDS.values()
 }

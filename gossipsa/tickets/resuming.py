@@ -171,6 +171,14 @@ class BroughtTickets:
                 # Another boot: it says soon whether it has the client.
                 self._brought[client] = min(until_ns, now_ns + _RETURNED_NS)
 
+    def forget_all(self, *, now_ns: int) -> None:
+        """We were revoked: no client comes here by a ticket that it brought before."""
+        for client in self._brought:
+            kept = self._store.peek(client)
+            if kept is not None and kept.sequence == BROUGHT:
+                self._coordinator.drop_copy(client, kept.epoch, now_ns=now_ns)
+        self._brought.clear()
+
     # What clients say
 
     def stand_by(self, message: StandBy, event: HeardOfTicket, *, now_ns: int) -> None:

@@ -49,7 +49,7 @@ class Tickets:
         self._standing_by = standing_by
         self._outbox = outbox
         self._office = TicketOffice(
-            me=me, peers=peers, zones=keyring, replicator=replicator, outbox=outbox, entropy=entropy
+            me=me, peers=peers, keyring=keyring, replicator=replicator, outbox=outbox, entropy=entropy
         )
         self._brought = BroughtTickets(
             me=me,
@@ -99,10 +99,11 @@ class Tickets:
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         """Comes after `gateway_lost`."""
+        self._office.gateway_failed(name, now_ns=now_ns)
         self._brought.gateway_failed(name, now_ns=now_ns)
 
     def gateway_restarted(self, name: GatewayName) -> None:
-        self._office.gateway_lost(name)
+        self._office.gateway_restarted(name)
 
     def resume_nobody(self) -> None:
         """Others' clients are not ours to take any more."""
@@ -118,6 +119,9 @@ class Tickets:
 
     def forget_old(self, *, now_ns: int) -> None:
         """Called about each second."""
+        self._office.look_around(now_ns=now_ns)
         self._given_keys.forget_old(now_ns=now_ns)
+        if self._keyring.own_refusal() is not None:
+            self._brought.forget_all(now_ns=now_ns)
         self._standing_by.forget_old(now_ns=now_ns)
         self._brought.forget_superfluous(now_ns=now_ns)

@@ -42,7 +42,7 @@ PLANTED_BUGS = (
     Mutation(
         name="stand_in_keys_used",
         summary="a taker sends under the keys that stand in for those of a ticket",
-        where="g3 c12; 0 tickets 0; 0 crash g1 +9000",
+        where="g3 c12; 0 tickets 0; 0 crash g1 +9000; 0 weather late=100 late_ms=200 +4000",
         checker="KeysAreReplacedFirst",
         plant=lambda: planted(make_driver=Hasty),
     ),

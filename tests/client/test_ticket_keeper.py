@@ -17,6 +17,7 @@ from gossipsa.tickets.datagrams import (
     Fetch,
     Issued,
     Outcome,
+    Outdated,
     Place,
     Result,
     Resume,
@@ -120,6 +121,25 @@ def test_ticket_is_fetched_again_each_minute_and_kept_if_it_is_the_same(laptop: 
     assert fetch.edition == ISSUED.edition
     assert laptop.hear_issued(msgspec.structs.replace(ISSUED, ticket=b""))
     assert laptop.status is TicketStatus.KEPT
+
+
+def test_ticket_is_fetched_when_its_gateway_says_so_and_once_a_second_at_most(laptop: Laptop) -> None:
+    hint = seal(WORK.knock, Outdated(), key=KEY, nonce=bytes(24))
+    laptop.now_ns += 10 * _S
+    assert laptop.keeper.hear(FIRST, hint, now_ns=laptop.now_ns)
+    assert len(laptop.sent(Fetch)) == 1
+    laptop.hear_issued(ISSUED)
+    laptop.keeper.hear(FIRST, hint, now_ns=laptop.now_ns)
+    assert laptop.sent(Fetch, after_s=0.9) == []
+    assert len(laptop.sent(Fetch, after_s=0.1)) == 1
+
+
+@pytest.mark.parametrize("fault", ["stranger", "other key"])
+def test_nobody_else_has_a_ticket_fetched(laptop: Laptop, fault: str) -> None:
+    key = channel_key(b"x", b"") if fault == "other key" else KEY
+    hint = seal(WORK.knock, Outdated(), key=key, nonce=bytes(24))
+    assert not laptop.keeper.hear(SECOND if fault == "stranger" else FIRST, hint, now_ns=0)
+    assert laptop.sent(Fetch, after_s=59) == []
 
 
 def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -> None:

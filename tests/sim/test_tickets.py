@@ -142,6 +142,16 @@ def test_client_whose_gateway_was_rebooted_in_no_time_goes_on_elsewhere() -> Non
     assert goes_on(cluster, orphan)
 
 
+def test_client_goes_on_though_its_gateway_was_cut_off_from_the_mesh_for_long_before_it_died() -> None:
+    cluster = started(SETTINGS)
+    orphan = connected_to(cluster, "g1")
+    Faults(cluster).filter_mesh("g1")
+    cluster.run_for(70 * SECOND_NS)
+    cluster.hosts["g1"].power_off()
+    cluster.run_for(25 * SECOND_NS)
+    assert goes_on(cluster, orphan)
+
+
 def test_gateway_without_copies_can_be_emptied() -> None:
     cluster = started(SETTINGS)
     client = connected_to(cluster, "g1")

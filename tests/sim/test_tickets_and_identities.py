@@ -8,13 +8,14 @@ from gossipsa.core.settings import ReplicationSettings
 from gossipsa.wire.authority import revoke
 from sim.checkers import Patience, watch
 from sim.cluster import ClusterSettings
+from sim.faults import Faults
 from sim.mesh_authority import START_S
 from sim.tickets.cluster import TicketCluster
 from sim.virtual_clock import SECOND_NS
 from tests.sim.operators import hand_over, restart
 
-_RENEWED_WITHIN_NS = 62 * SECOND_NS
-"""Helpers ask for a new ticket once a minute."""
+_RENEWED_WITHIN_NS = 3 * SECOND_NS
+"""Helpers are told to fetch a new ticket."""
 
 
 @pytest.fixture
@@ -65,6 +66,74 @@ def test_revoked_gateway_takes_nobody_by_a_ticket(cluster: TicketCluster) -> Non
     cluster.hosts["g1"].power_off()
     cluster.run_for(4 * SECOND_NS)
     assert where_it_goes_on(cluster, orphan) == "g3"
+
+
+def take_back(cluster: TicketCluster, name: str, *, told: str) -> None:
+    """One gateway gets the list by which another one is revoked."""
+    authority = cluster.authority
+    authority.trust = revoke(authority.trust, authority.key, names=(name,), now_s=START_S)
+    hand_over(cluster, told)
+
+
+def keep_in_the_dark(cluster: TicketCluster, name: str) -> None:
+    """A gateway hears nothing of the others, as if it ignored them. Clients and IKE daemons reach it."""
+    Faults(cluster).filter_mesh(name)
+
+
+@pytest.mark.parametrize("has_ticket", [False, True], ids=["could open it", "was brought it"])
+def test_revoked_gateway_that_does_not_hear_of_it_takes_nobody(
+    cluster: TicketCluster, has_ticket: bool
+) -> None:
+    orphan = client_of_g1(cluster)
+    keep_in_the_dark(cluster, "g2")
+    if has_ticket:
+        cluster.run_for(8 * SECOND_NS)
+        assert "g2" in cluster.holders()[orphan]
+    take_back(cluster, "g2", told="g3")
+    cluster.run_for(_RENEWED_WITHIN_NS)
+    # The client hears the revoked one alone at first.
+    cuts = Faults(cluster).cut_clients("g3", [orphan])
+    cluster.hosts["g1"].power_off()
+    cluster.run_for(6 * SECOND_NS)
+    assert cluster.gateway_of(cluster.clients[orphan]).name == "g1"
+    Faults(cluster).mend(cuts)
+    cluster.run_for(22 * SECOND_NS)
+    assert where_it_goes_on(cluster, orphan) == "g3"
+
+
+def test_revoked_gateway_takes_nobody_whose_own_died_before_it_heard_of_that(cluster: TicketCluster) -> None:
+    orphan = client_of_g1(cluster)
+    Faults(cluster).cut_clients("g3", [orphan])
+    cluster.hosts["g1"].power_off()
+    take_back(cluster, "g2", told="g3")
+    cluster.run_for(10 * SECOND_NS)
+    assert cluster.gateway_of(cluster.clients[orphan]).name == "g1"
+
+
+def test_client_that_slept_through_a_revocation_gets_a_new_ike_sa_when_it_wakes(
+    cluster: TicketCluster,
+) -> None:
+    name = client_of_g1(cluster)
+    session, faults = cluster.clients[name].session, Faults(cluster)
+    before = session.state.ike_sa.spis
+    cuts = faults.partition([name], cluster.hosts)
+    take_back(cluster, "g2", told="g1")
+    cluster.run_for(20 * SECOND_NS)
+    daemon = cluster.hosts["g1"].ike_daemon
+    assert daemon is not None
+    assert all(known.session.rekeying_since_ns is None for known in daemon)
+    faults.mend(cuts)
+    cluster.run_for(45 * SECOND_NS)
+    assert session.state.ike_sa.spis != before
+    assert where_it_goes_on(cluster, name) == "g1"
+
+
+def test_no_ike_sa_is_replaced_because_a_gateway_began_anew(cluster: TicketCluster) -> None:
+    session = cluster.clients[client_of_g1(cluster)].session
+    before = session.state.ike_sa.spis
+    restart(cluster, "g2")
+    cluster.run_for(5 * SECOND_NS)
+    assert session.state.ike_sa.spis == before
 
 
 def test_nobody_takes_the_clients_of_a_revoked_gateway_by_their_tickets(cluster: TicketCluster) -> None:

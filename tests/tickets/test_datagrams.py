@@ -16,6 +16,7 @@ from gossipsa.tickets.datagrams import (
     Fetch,
     Issued,
     Outcome,
+    Outdated,
     Place,
     Result,
     Resume,
@@ -48,6 +49,7 @@ SEALED: tuple[SealedMessage, ...] = (
         places=tuple(Place(address=ip_address(f"2001:db8::{n}"), mark=THERE) for n in range(8)),
         ticket=b"t" * TICKET_BYTES_MAX,
     ),
+    Outdated(),
 )
 CLEAR: tuple[ClearMessage, ...] = (
     StandBy(owner=HERE),
