@@ -55,6 +55,9 @@ class Newcomers(Part):
         self._found: dict[ClientId, None] = {}
         self._untold: dict[GatewayName, dict[ClientId, None]] = {}
         """By gateway, those of `_found`."""
+        self._bare: dict[ClientId, None] = {}
+        """Those that were told of by their IKE_SA alone: the IKE daemon has yet to tell what lies behind
+        them, and never does of one that is elsewhere."""
         self._due_ns = 0
 
     def connected(self, client: ClientId, *, now_ns: int) -> None:
@@ -66,9 +69,12 @@ class Newcomers(Part):
         owned = self._replicator.get(client)
         if owned is not None and (now_ns < self._ends_ns or owned.record.found_ike_sa is not None):
             self._found[client] = None
-            for name in self._peers.live():
-                if name != self._me.gateway:
-                    self._untold.setdefault(name, {})[client] = None
+            self._tell_all(client)
+
+    def _tell_all(self, client: ClientId) -> None:
+        for name in self._peers.live():
+            if name != self._me.gateway:
+                self._untold.setdefault(name, {})[client] = None
 
     def gateway_joined(self, name: GatewayName) -> None:
         """It was unknown, failed or gone."""
@@ -84,9 +90,14 @@ class Newcomers(Part):
 
     def tick(self, *, now_ns: int) -> None:
         """Tells those who live, until they have heard it."""
-        if not self._untold or now_ns < self._due_ns:
+        if not (self._untold or self._bare) or now_ns < self._due_ns:
             return
         self._due_ns = now_ns + _REPEAT_NS
+        for client in tuple(self._bare):
+            owned = self._replicator.get(client)
+            if owned is None or peer_keys(owned.record.state):
+                del self._bare[client]
+                self._tell_all(client)
         for name, clients in tuple(self._untold.items()):
             if not self._can_hear(name):
                 # If it was lost, it is met again.
@@ -98,7 +109,7 @@ class Newcomers(Part):
                 del self._untold[name]
 
     def next_deadline_ns(self) -> int | None:
-        return self._due_ns if self._untold else None
+        return self._due_ns if self._untold or self._bare else None
 
     def hear(self, sender: Holder, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
         """What another gateway says."""
@@ -127,16 +138,16 @@ class Newcomers(Part):
                 continue
             state = owned.record.state
             peer = peer_keys(state)[:PEER_KEYS_MAX]
-            if peer:
-                # Else the IKE daemon has yet to tell what lies behind it.
-                told.append(
-                    FoundClient(
-                        version=RecordVersion.of(owned.record),
-                        ike_sa=state.ike_sa.spis,
-                        next_message_id=state.ike_sa.message_id_initiator,
-                        peer=peer,
-                    )
+            if not peer:
+                self._bare[client] = None
+            told.append(
+                FoundClient(
+                    version=RecordVersion.of(owned.record),
+                    ike_sa=state.ike_sa.spis,
+                    next_message_id=state.ike_sa.message_id_initiator,
+                    peer=peer,
                 )
+            )
         return tuple(told)
 
     def _give_way(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
