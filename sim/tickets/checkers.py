@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from sim.checkers import Checker, Patience
+from sim.client import Client
 from sim.cluster import Cluster
-from sim.observations import EspSent, Observation
+from sim.observations import ClientMoved, EspSent, Observation
 from sim.virtual_clock import SECOND_NS
 
 _IN_TIME_NS = 10 * SECOND_NS
@@ -14,18 +15,24 @@ class KeysAreReplacedFirst(Checker):
     """No gateway sends to a client under a key that the client never had: a ticket has no keys of CHILD_SAs,
     and what stands in for them is replaced first."""
 
-    observes = (EspSent,)
+    observes = (ClientMoved, EspSent)
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._known: dict[str, set[str]] = {}
+        self._connections: dict[str, list[Client]] = {}
+        """By client: it may have connected anew before its gateway sends under the newest key."""
 
     def observe(self, observation: Observation) -> None:
-        assert isinstance(observation, EspSent)
+        assert isinstance(observation, ClientMoved | EspSent)
+        connections = self._connections.setdefault(observation.client, [])
+        if self.cluster.clients[observation.client] not in connections:
+            connections.append(self.cluster.clients[observation.client])
+        if isinstance(observation, ClientMoved):
+            return
         known = self._known.setdefault(observation.client, set())
         if observation.key not in known:
-            kernel = self.cluster.clients[observation.client].kernel
-            known.update(kernel.key_name(sa.id) for sa in kernel.sas())
+            known.update(each.kernel.key_name(sa.id) for each in connections for sa in each.kernel.sas())
         if observation.key not in known:
             raise self.violated(f"{observation.gateway} sent to {observation.client} under a key of its own")
 
