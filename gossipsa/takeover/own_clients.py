@@ -66,6 +66,9 @@ class OwnClients(Part):
             self._addresses.check(owned.record)
         if _behind(before.state) != _behind(state):
             self._outbox.do(RouteClient(client=client, state=state, present=True))
+            if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
+                # An earlier boot may have left a block: only now it is known of what.
+                self._outbox.do(UnblockClient(client=client, state=state))
 
     def deleted(self, client: ClientId) -> None:
         """Its IKE_SA was deleted by either side."""
