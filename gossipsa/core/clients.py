@@ -169,6 +169,7 @@ class Clients:
             announcer=self._announcer,
             conflicts=self._conflicts,
             connections=self._connections,
+            handovers=self._handovers,
         )
         self._stray_clients = StrayClients(
             shared,
@@ -487,6 +488,7 @@ class Clients:
         self.service_addresses.gateway_restarted(name, now_ns=now_ns)
         self._replicator.gateway_restarted(name, boot)
         self._tickets.gateway_restarted(name)
+        self._newcomers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._coordinator.gateway_restarted(name, now_ns=now_ns)
         self._called_owners.gateway_restarted(name, now_ns=now_ns)
         self._handovers.gateway_lost(name, now_ns=now_ns)
