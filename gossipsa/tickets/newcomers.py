@@ -4,6 +4,7 @@ With copies, a replica finds out when two gateways believe that they serve one c
 any, two would go on believing it for ever:
 
 - Both took the client by its ticket, in two parts of a mesh. They know to tell its former owner, nobody else.
+  If the later one died, the first one calls the client back when that has begun anew.
 - gossipsa began anew beside an IKE daemon that had gone on with the client. No record came back, and so the
   client has a new id. A gateway from which it was taken, and which stood still, knows it by another one. It
   finds the client by IKE_SA, or by digests of the peer, since the IKE_SA may have been rekeyed.
@@ -24,6 +25,7 @@ from gossipsa.replication.peer_index import peer_keys
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
+from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.tickets.messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
@@ -44,12 +46,14 @@ class Newcomers(Part):
         announcer: Announcer,
         conflicts: Conflicts,
         connections: Connections,
+        handovers: Handovers,
     ) -> None:
         super().__init__(shared)
         self._coordinator = coordinator
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
+        self._handovers = handovers
         self._ends_ns: int | None = None
         """When there is nothing more to find."""
         self._found: dict[ClientId, None] = {}
@@ -87,6 +91,19 @@ class Newcomers(Part):
             if owned.record.former_owners:
                 # Whoever lived when it came was told then.
                 self._announcer.tell(name, owned.record.client)
+
+    def gateway_restarted(self, other: Holder, *, now_ns: int) -> None:
+        """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
+        have had no new IKE_SA since are called back, unless they are heard."""
+        for owned in self._replicator.owned() if not self._replicator.keeps_copies else ():
+            taken = owned.whereabouts.taken
+            if (
+                taken is not None
+                and taken.is_brought
+                and taken.owner != other.gateway
+                and taken.state.ike_sa.spis == owned.record.state.ike_sa.spis
+            ):
+                self._handovers.left_to_us(owned.record.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Tells those who live, until they have heard it."""
