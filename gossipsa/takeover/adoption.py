@@ -383,7 +383,9 @@ class Adoption(Part):
                 for name in holders:
                     taken.setdefault(name, []).append(ownership)
                 continue
-            self._replicator.release(record.client)
+            if record.epoch.counter:
+                # The lowest epoch is that of a record which its taker has returned: that one serves it.
+                self._replicator.release(record.client)
             for name in holders:
                 released.setdefault(name, []).append(RecordVersion.of(record))
         for name, ownerships in taken.items():
