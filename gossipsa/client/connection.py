@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 import msgspec
 
@@ -13,7 +13,7 @@ from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True):
-    """One that carries traffic, and that we began."""
+    """One that carries traffic, and of which we are the client."""
 
     name: str
     """As the configuration of strongSwan has it."""
@@ -24,14 +24,32 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True):
     """Addresses of this computer behind the gateway."""
 
 
-def connections_in(message: ViciMessage) -> Iterator[Connection]:
-    """Those of a list-sa event. Connections of IKEv1 are left out: gateways cannot take them over."""
+def outgoing_in(message: ViciMessage) -> Iterator[str]:
+    """Of a list-conn event, the names of those that say where their gateway is: we can begin them."""
+    for name, section in subsections(message).items():
+        remotes = section.get("remote_addrs")
+        if isinstance(remotes, list) and any(_is_one_host(str(each)) for each in remotes):
+            yield name
+
+
+def _is_one_host(remote: str) -> bool:
+    return not remote.startswith("%") and "/" not in remote and remote not in ("0.0.0.0", "::")
+
+
+def connections_in(message: ViciMessage, *, outgoing: Collection[str] = ()) -> Iterator[Connection]:
+    """Those of a list-sa event. Connections of IKEv1 are left out: gateways cannot take them over.
+
+    Whoever rekeyed an IKE_SA last is its initiator, and strongSwan does not say who began the first one.
+
+    Args:
+        outgoing: see `outgoing_in`.
+    """
     for name, section in subsections(message).items():
         for ike_sa in ike_sas_in({name: section}):
             esp_spi = _esp_spi(section)
             inner = section.get("local-vips", ())
             if (
-                ike_sa.we_initiated
+                (ike_sa.we_initiated or inner or name in outgoing)
                 and ike_sa.ike_version == "2"
                 and ike_sa.state == ESTABLISHED
                 and ike_sa.local is not None

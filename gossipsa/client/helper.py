@@ -13,7 +13,7 @@ from ipaddress import ip_address
 import msgspec
 import trio
 
-from gossipsa.client.connection import Connection, connections_in
+from gossipsa.client.connection import Connection, connections_in, outgoing_in
 from gossipsa.client.door_keeper import may_be_gateway
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.key_teller import KeyTeller, start_key_teller
@@ -198,9 +198,16 @@ class Helper:
     async def _look(self) -> str:
         """Returns why there is nothing to see, if strongSwan does not answer."""
         found: list[Connection] = []
+        outgoing: set[str] = set()
         try:
             await self._commands.stream(
-                "list-sas", "list-sa", {}, lambda body: found.extend(connections_in(message_of(body)))
+                "list-conns", "list-conn", {}, lambda body: outgoing.update(outgoing_in(message_of(body)))
+            )
+            await self._commands.stream(
+                "list-sas",
+                "list-sa",
+                {},
+                lambda body: found.extend(connections_in(message_of(body), outgoing=outgoing)),
             )
         except IkeDaemonError as error:
             self._keeper.see(())

@@ -5,7 +5,7 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.client.connection import Connection, connections_in
+from gossipsa.client.connection import Connection, connections_in, outgoing_in
 from gossipsa.client.door_keeper import KNOCK_INTERVAL_NS, DoorKeeper, may_be_gateway
 from gossipsa.doors.knock import Knock, decode_knock, encode_answer
 from gossipsa.identifiers import Endpoint
@@ -149,3 +149,18 @@ def test_connections_are_those_that_strongswan_lists() -> None:
 )
 def test_what_no_gateway_could_take_over_is_left_out(changes: dict[str, str]) -> None:
     assert list(connections_in(listed(**changes))) == []  # type: ignore[arg-type]
+
+
+def test_connection_stays_when_its_gateway_has_rekeyed_the_ike_sa() -> None:
+    rekeyed = listed(initiator="no")
+    assert list(connections_in(rekeyed, outgoing={"work"})) == [WORK]  # type: ignore[arg-type]
+    with_address = listed(initiator="no", **{"local-vips": ["10.9.0.1"]})  # type: ignore[arg-type]
+    assert [each.knock for each in connections_in(with_address)] == [WORK.knock]  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("remote", "is_ours"),
+    [("vpn-1.example.net", True), ("2001:db8::1", True), ("%any", False), ("192.0.2.0/24", False)],
+)
+def test_connections_to_which_others_connect_are_not_ours(remote: str, is_ours: bool) -> None:
+    assert list(outgoing_in({"work": {"remote_addrs": [remote]}})) == ["work"] * is_ours
