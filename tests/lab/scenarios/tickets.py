@@ -1,5 +1,6 @@
 """Clients behind a NAT of whom no gateway that lives knows anything: they bring their state themselves."""
 
+import time
 from pathlib import Path
 from typing import Any
 
@@ -9,8 +10,11 @@ from tests.lab.client_kind import ClientKind
 from tests.lab.cut_behind_nat import cut_power
 from tests.lab.gossipsa_configuration import trust_without
 from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
 
 _MANY = 200
+_RENEWED_S = 20.0
+"""Helpers that are not told come after a minute."""
 _NEW_ADDRESS = "10.0.1.77"
 
 
@@ -30,19 +34,34 @@ def tickets_where_copies_died(results: Path) -> dict[str, Any]:
 
 
 def tickets_beside_a_revoked_gateway(results: Path) -> dict[str, Any]:
-    """A mesh without copies. Gateway b is expelled while the clients have tickets that it could open."""
+    """A mesh without copies. Gateway b is expelled while the clients have tickets that it could open.
+
+    Only gateway c is given the list.
+    """
+    renewed_s = []
 
     def revoke(lab: Laboratory, helper: ClientHelper) -> None:
-        for name in ("b", "c"):
-            told = lab.nodes[name].command("trust", str(trust_without("b", lab.scratch)), timeout_s=60)
-            assert told.returncode == 0, told.stderr
+        exposed = {status.ike_spis for status in lab.client_statuses().values()}
+        told = lab.nodes["c"].command("trust", str(trust_without("b", lab.scratch)), timeout_s=60)
+        assert told.returncode == 0, told.stderr
+        began_s = time.monotonic()
+        wait_until(
+            lambda: exposed.isdisjoint(status.ike_spis for status in lab.client_statuses().values()),
+            timeout_s=_RENEWED_S,
+            what="new IKE_SAs",
+            interval_s=0.2,
+        )
+        renewed_s.append(round(time.monotonic() - began_s, 2))
         helper.wait_until_each(
             "tickets that are for gateway c alone",
-            lambda connection: len(connection["others"]) == 1,
+            lambda connection: len(connection["others"]) == 1 and connection["ticket"] == "kept",
             clients=len(lab.clients),
         )
 
-    return {**cut_power(results, replicas=0, before=revoke, timeout_s=40), "expelled": ["b"]}
+    findings = cut_power(results, replicas=0, before=revoke, timeout_s=40)
+    figures = f"all had new IKE_SAs {renewed_s[0]} s after the revocation"
+    print(figures)
+    return {**findings, "expelled": ["b"], "figures": f"{findings['figures']}; {figures}"}
 
 
 def tickets_from_another_network(results: Path) -> dict[str, Any]:
