@@ -75,6 +75,16 @@ class Newcomers(Part):
             self._found[client] = None
             self._tell_all(client)
 
+    def came(self, client: ClientId) -> None:
+        """A client is ours under a new epoch. One that was found again by its ticket has its old id, and
+        whoever has it under another one may have told us before."""
+        owned = self._replicator.get(client)
+        if self._replicator.keeps_copies or owned is None or owned.installed.found_ns is None:
+            return
+        if client not in self._found:
+            self._found[client] = None
+            self._tell_all(client)
+
     def _tell_all(self, client: ClientId) -> None:
         for name in self._peers.live():
             if name != self._me.gateway:
@@ -116,10 +126,11 @@ class Newcomers(Part):
                 del self._bare[client]
                 self._tell_all(client)
         for name, clients in tuple(self._untold.items()):
-            if not self._can_hear(name):
-                # If it was lost, it is met again.
+            if not self._peers.is_live(name):
+                # It is met again.
                 clients.clear()
-            told = self._describe(clients)
+            # Its level is known a moment after it was met.
+            told = self._describe(clients) if self._peers.level(name) >= TellOfFound.NEW_AT else ()
             if told:
                 self._outbox.send(name, TellOfFound(clients=told))
             if not clients:
@@ -141,9 +152,6 @@ class Newcomers(Part):
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
-
-    def _can_hear(self, name: GatewayName) -> bool:
-        return self._peers.is_live(name) and self._peers.level(name) >= TellOfFound.NEW_AT
 
     def _describe(self, clients: dict[ClientId, None]) -> tuple[FoundClient, ...]:
         """The first of them; those that are gone are left out for good."""
