@@ -569,6 +569,7 @@ class Clients:
             self._kept_records.taken_over(client)
         for client in self._replicator.take_succeeded():
             self._announcer.tell_former(client)
+            self._newcomers.came(client)
             self._follow_address(client)
         is_taking_over = self._coordinator.is_busy(now_ns=now_ns)
         for to, message in self._replicator.flush(is_taking_over=is_taking_over, now_ns=now_ns):
