@@ -51,6 +51,7 @@ class Driver:
         self._clock = host.clock
         self._random = host.random_stream("driver", boot)
         self._free_at_ns: dict[ClientId, int] = {}
+        self._steps: dict[ClientId, list[Callable[[], None]]] = {}
         self._begun: set[ClientId] = set()
         self._blocks: SharedUse[OutboundBlock] = SharedUse()
         self._routes: SharedUse[Destination] = SharedUse()
@@ -411,10 +412,13 @@ class Driver:
         """Runs a step of a client after those that were asked for before, if the process lives then."""
         at_ns = max(self._clock.now_ns, self._free_at_ns.get(client, 0)) + self._step_ns()
         self._free_at_ns[client] = at_ns
+        steps = self._steps.setdefault(client, [])
+        steps.append(step)
 
         def run() -> None:
             if self.process.is_running:
-                step()
+                # After a pause a later step may be due first.
+                steps.pop(0)()
             elif self.process.is_alive:
                 self._clock.after(_PAUSED_NS, run)
 
