@@ -164,7 +164,12 @@ class Clients:
         )
         self._awaited_keys = AwaitedKeys(shared)
         self._newcomers = Newcomers(
-            shared, announcer=self._announcer, conflicts=self._conflicts, connections=self._connections
+            shared,
+            coordinator=self._coordinator,
+            announcer=self._announcer,
+            conflicts=self._conflicts,
+            connections=self._connections,
+            handovers=self._handovers,
         )
         self._stray_clients = StrayClients(
             shared,
@@ -483,6 +488,7 @@ class Clients:
         self.service_addresses.gateway_restarted(name, now_ns=now_ns)
         self._replicator.gateway_restarted(name, boot)
         self._tickets.gateway_restarted(name)
+        self._newcomers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._coordinator.gateway_restarted(name, now_ns=now_ns)
         self._called_owners.gateway_restarted(name, now_ns=now_ns)
         self._handovers.gateway_lost(name, now_ns=now_ns)
@@ -563,6 +569,7 @@ class Clients:
             self._kept_records.taken_over(client)
         for client in self._replicator.take_succeeded():
             self._announcer.tell_former(client)
+            self._newcomers.came(client)
             self._follow_address(client)
         is_taking_over = self._coordinator.is_busy(now_ns=now_ns)
         for to, message in self._replicator.flush(is_taking_over=is_taking_over, now_ns=now_ns):

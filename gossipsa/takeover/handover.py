@@ -380,7 +380,10 @@ class Handovers(Part):
                 case HandoverState.OFFERED:
                     handover.deadline_ns = now_ns + _TARGET_PATIENCE_NS
                     if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
+                        known = owned.record.state.ike_sa.message_id_initiator
                         handover.reserved = self._used_message_ids.reserve(handover.client)
+                        # Those of an earlier offer may be left still: our IKE daemon is told nothing then.
+                        handover.is_reserved = owned.record.state.ike_sa.message_id_initiator == known
                     self._offer(handover, now_ns)
                 case HandoverState.MOVING:
                     self._timers.set(handover.client, handover.deadline_ns)
@@ -489,8 +492,8 @@ class Handovers(Part):
                     last_redirect=redirect.answered,
                     now_ns=now_ns,
                 )
-                if handover.is_called:
-                    # It may have obeyed the target before.
+                if handover.is_called or (rival is not None and rival.connection is None):
+                    # It may have obeyed the target before, or the rival under these keys.
                     self._go_above(kept, now_ns)
             self._used_message_ids.catch_up(
                 client, redirect, taker=handover.target, is_told=not handover.unsent, now_ns=now_ns

@@ -4,9 +4,12 @@ With copies, a replica finds out when two gateways believe that they serve one c
 any, two would go on believing it for ever:
 
 - Both took the client by its ticket, in two parts of a mesh. They know to tell its former owner, nobody else.
+  If the later one died, the first one calls the client back when that has begun anew.
 - gossipsa began anew beside an IKE daemon that had gone on with the client. No record came back, and so the
   client has a new id. A gateway from which it was taken, and which stood still, knows it by another one. It
   finds the client by IKE_SA, or by digests of the peer, since the IKE_SA may have been rekeyed.
+- The same, while another gateway calls the client by its ticket, and so by the id that it had. That one gives
+  way: the client is served.
 
 Each gateway is told when it is met, of all that have come, and then of each that comes.
 """
@@ -21,6 +24,8 @@ from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.peer_index import peer_keys
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
+from gossipsa.takeover.coordinator import Coordinator
+from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.tickets.messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
@@ -34,17 +39,29 @@ class Newcomers(Part):
     """Tells of our own, and hears of those of others."""
 
     def __init__(
-        self, shared: Shared, *, announcer: Announcer, conflicts: Conflicts, connections: Connections
+        self,
+        shared: Shared,
+        *,
+        coordinator: Coordinator,
+        announcer: Announcer,
+        conflicts: Conflicts,
+        connections: Connections,
+        handovers: Handovers,
     ) -> None:
         super().__init__(shared)
+        self._coordinator = coordinator
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
+        self._handovers = handovers
         self._ends_ns: int | None = None
         """When there is nothing more to find."""
         self._found: dict[ClientId, None] = {}
         self._untold: dict[GatewayName, dict[ClientId, None]] = {}
         """By gateway, those of `_found`."""
+        self._bare: dict[ClientId, None] = {}
+        """Those that were told of by their IKE_SA alone: the IKE daemon has yet to tell what lies behind
+        them, and never does of one that is elsewhere."""
         self._due_ns = 0
 
     def connected(self, client: ClientId, *, now_ns: int) -> None:
@@ -56,9 +73,22 @@ class Newcomers(Part):
         owned = self._replicator.get(client)
         if owned is not None and (now_ns < self._ends_ns or owned.record.found_ike_sa is not None):
             self._found[client] = None
-            for name in self._peers.live():
-                if name != self._me.gateway:
-                    self._untold.setdefault(name, {})[client] = None
+            self._tell_all(client)
+
+    def came(self, client: ClientId) -> None:
+        """A client is ours under a new epoch. One that was found again by its ticket has its old id, and
+        whoever has it under another one may have told us before."""
+        owned = self._replicator.get(client)
+        if self._replicator.keeps_copies or owned is None or owned.installed.found_ns is None:
+            return
+        if client not in self._found:
+            self._found[client] = None
+            self._tell_all(client)
+
+    def _tell_all(self, client: ClientId) -> None:
+        for name in self._peers.live():
+            if name != self._me.gateway:
+                self._untold.setdefault(name, {})[client] = None
 
     def gateway_joined(self, name: GatewayName) -> None:
         """It was unknown, failed or gone."""
@@ -72,23 +102,42 @@ class Newcomers(Part):
                 # Whoever lived when it came was told then.
                 self._announcer.tell(name, owned.record.client)
 
+    def gateway_restarted(self, other: Holder, *, now_ns: int) -> None:
+        """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
+        have had no new IKE_SA since are called back, unless they are heard."""
+        for owned in self._replicator.owned() if not self._replicator.keeps_copies else ():
+            taken = owned.whereabouts.taken
+            if (
+                taken is not None
+                and taken.is_brought
+                and taken.owner != other.gateway
+                and taken.state.ike_sa.spis == owned.record.state.ike_sa.spis
+            ):
+                self._handovers.left_to_us(owned.record.client, other, now_ns=now_ns)
+
     def tick(self, *, now_ns: int) -> None:
         """Tells those who live, until they have heard it."""
-        if not self._untold or now_ns < self._due_ns:
+        if not (self._untold or self._bare) or now_ns < self._due_ns:
             return
         self._due_ns = now_ns + _REPEAT_NS
+        for client in tuple(self._bare):
+            owned = self._replicator.get(client)
+            if owned is None or peer_keys(owned.record.state):
+                del self._bare[client]
+                self._tell_all(client)
         for name, clients in tuple(self._untold.items()):
-            if not self._can_hear(name):
-                # If it was lost, it is met again.
+            if not self._peers.is_live(name):
+                # It is met again.
                 clients.clear()
-            told = self._describe(clients)
+            # Its level is known a moment after it was met.
+            told = self._describe(clients) if self._peers.level(name) >= TellOfFound.NEW_AT else ()
             if told:
                 self._outbox.send(name, TellOfFound(clients=told))
             if not clients:
                 del self._untold[name]
 
     def next_deadline_ns(self) -> int | None:
-        return self._due_ns if self._untold else None
+        return self._due_ns if self._untold or self._bare else None
 
     def hear(self, sender: Holder, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
         """What another gateway says."""
@@ -99,12 +148,10 @@ class Newcomers(Part):
             return
         for found in message.clients:
             if found.version.epoch.boot == sender.boot:
+                self._give_way(sender, found, now_ns)
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
-
-    def _can_hear(self, name: GatewayName) -> bool:
-        return self._peers.is_live(name) and self._peers.level(name) >= TellOfFound.NEW_AT
 
     def _describe(self, clients: dict[ClientId, None]) -> tuple[FoundClient, ...]:
         """The first of them; those that are gone are left out for good."""
@@ -116,17 +163,28 @@ class Newcomers(Part):
                 continue
             state = owned.record.state
             peer = peer_keys(state)[:PEER_KEYS_MAX]
-            if peer:
-                # Else the IKE daemon has yet to tell what lies behind it.
-                told.append(
-                    FoundClient(
-                        version=RecordVersion.of(owned.record),
-                        ike_sa=state.ike_sa.spis,
-                        next_message_id=state.ike_sa.message_id_initiator,
-                        peer=peer,
-                    )
+            if not peer:
+                self._bare[client] = None
+            told.append(
+                FoundClient(
+                    version=RecordVersion.of(owned.record),
+                    ike_sa=state.ike_sa.spis,
+                    next_message_id=state.ike_sa.message_id_initiator,
+                    peer=peer,
                 )
+            )
         return tuple(told)
+
+    def _give_way(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
+        """Perhaps the client has brought us a ticket that an earlier boot of that gateway wrote."""
+        record = self._store.of_ike_sa(found.ike_sa)
+        if record is None or record.owner != sender.gateway or record.client == found.version.client:
+            return
+        attempt = self._coordinator.takeovers.get(record.client)
+        if attempt is not None and attempt.told:
+            # It may have obeyed us, unheard.
+            self._coordinator.leave_to(record, sender.gateway, found.version)
+        self._coordinator.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
         """Perhaps we have the client too."""

@@ -53,7 +53,7 @@ class QuestionsAreAnswered(Checker):
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """True if a request was sent more often than that since the last fault, to where the other is."""
         astray_ns = self._moved_ns if session is client.session else self._elsewhere_ns
-        since_ns = max(self.cluster.disturbed_ns, astray_ns.get(client.name, 0))
+        since_ns = max(self.cluster.answerable_since_ns(client), astray_ns.get(client.name, 0))
         return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
 
     def _known(self, client: Client) -> DaemonSession | None:
