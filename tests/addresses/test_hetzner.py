@@ -1,85 +1,22 @@
-"""The example for a cloud, against a small stand-in for its API on loopback.
+"""The example for a cloud, against a small stand-in for its API on loopback."""
 
-The stand-in answers as the provider documents it: errors with a code, pages, actions that run for a while.
-"""
-
-import json
+import socket
 import subprocess
 import sys
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-PROGRAM = Path(__file__).parents[2] / "examples" / "addresses" / "hetzner.py"
-TOKEN, HERE, ELSEWHERE = "secret", 42, 41
+from tests.addresses.cloud import PROGRAM, TOKEN, Cloud
 
-
-class Cloud:
-    """One project with two Floating IPs, each on a page of its own."""
-
-    def __init__(self):
-        self.floating_ips = [
-            {"id": 1, "ip": "198.51.100.1", "server": None},
-            {"id": 2, "ip": "2001:db8:1::/64", "server": ELSEWHERE},
-        ]
-        self.refusals = []
-        """What the next requests to assign an address are answered with."""
-        self.polls_until_done = 1
-        self.asked = []
-
-    def answer(self, method, path, query, body):
-        self.asked.append(f"{method} {path}")
-        if path == "/floating_ips":
-            page = int(query["page"][0])
-            following = page + 1 if page < len(self.floating_ips) else None
-            return 200, {
-                "floating_ips": self.floating_ips[page - 1 : page],
-                "meta": {"pagination": {"next_page": following}},
-            }
-        if path.startswith("/actions/"):
-            self.polls_until_done -= 1
-            return 200, {"action": self._action()}
-        if self.refusals:
-            status, code = self.refusals.pop(0)
-            return status, {"error": {"code": code, "message": "refused"}}
-        self.floating_ips[int(path.split("/")[2]) - 1]["server"] = body["server"]
-        return 201, {"action": self._action()}
-
-    def _action(self):
-        return {"id": 7, "status": "success" if self.polls_until_done <= 0 else "running", "error": None}
+HERE, ELSEWHERE = 42, 41
 
 
 @pytest.fixture
 def cloud():
-    found = Cloud()
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self):
-            url = urlsplit(self.path)
-            length = int(self.headers.get("Content-Length") or 0)
-            body = json.loads(self.rfile.read(length) or "null")
-            if self.headers["Authorization"] != f"Bearer {TOKEN}":
-                status, answer = 401, {"error": {"code": "unauthorized", "message": "unable to authenticate"}}
-            else:
-                status, answer = found.answer(self.command, url.path, parse_qs(url.query), body)
-            self.send_response(status)
-            self.end_headers()
-            self.wfile.write(json.dumps(answer).encode())
-
-        do_POST = do_GET  # noqa: N815
-
-        def log_message(self, *_):
-            pass
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    found.endpoint = f"http://127.0.0.1:{server.server_port}"
+    floating_ips = {"198.51.100.1": None, "2001:db8:1::/64": ELSEWHERE}
+    found = Cloud(socket.create_server(("127.0.0.1", 0)), floating_ips)
     yield found
-    server.shutdown()
-    server.server_close()
+    found.close()
 
 
 @pytest.fixture

@@ -1,11 +1,13 @@
 """Configuration of the daemons under test: identities, and one file a gateway, as operators write them."""
 
+import json
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from examples.demo.mesh_authority import MeshAuthority
 from tests.lab import topology
+from tests.lab.floating_ips import COMMAND_TIMEOUT_MS, FloatingIps
 
 MESH_PORT = 7946
 SEGMENT_COUNT = 16
@@ -19,6 +21,7 @@ def write_configurations(
     has_ha_pools: bool = False,
     versions: Sequence[int] = (4,),
     service: str | None = None,
+    floating_ips: FloatingIps | None = None,
 ) -> dict[str, Path]:
     """Write key, identity and configuration of every gateway; return the files by the gateway's name.
 
@@ -29,6 +32,7 @@ def write_configurations(
         has_ha_pools: charons lease virtual addresses from pools of the plugin ha.
         versions: IP versions of the gateways' addresses. The mesh uses the first.
         service: how service addresses move, if there are any.
+        floating_ips: what moves them, if that is by a command.
     """
     authority = MeshAuthority("lab", os.urandom)
     authority.write_trust(scratch / "gossipsa-trust")
@@ -49,6 +53,9 @@ def write_configurations(
         configuration = _configuration(gateway, scratch, directory, pools=pools, versions=versions)
         if service is not None:
             configuration += _service_addresses(gateway, service, versions=versions)
+        if floating_ips is not None:
+            configuration += f"command = {json.dumps(floating_ips.command(gateway))}\n"
+            configuration += f"command_timeout_ms = {COMMAND_TIMEOUT_MS}\n"
         written[gateway.name].write_text(f"{configuration}\n[takeover]\n{settings}")
     for name in written:
         authority.write_trust_without(name, trust_without(name, scratch))

@@ -17,6 +17,7 @@ from tests.lab.capture import Capture
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearTextWatch
 from tests.lab.client_kind import PLAIN, Authentication, ClientKind
+from tests.lab.floating_ips import FloatingIps
 from tests.lab.gossipsa_configuration import write_configurations
 from tests.lab.gossipsa_node import FAILED_EVENT, GossipsaNode, Report
 from tests.lab.inner_routes import InnerRoutes
@@ -110,6 +111,7 @@ class Laboratory:
         if kind.service == "lan":
             topology.join_lan(has_ipv6=kind.has_ipv6)
         self._routing = Routing(self.scratch) if kind.service == "route" else None
+        self.floating_ips = FloatingIps(self.scratch) if kind.service == "command" else None
         if kind.is_masqueraded:
             if kind.outside == 4:
                 topology.masquerade(topology.CLIENT, has_port_each=kind.has_port_each)
@@ -154,6 +156,8 @@ class Laboratory:
                 node.close()
             if self._routing is not None:
                 self._routing.close()
+            if self.floating_ips is not None:
+                self.floating_ips.api.close()
             self.inner_routes.close()
             self._keep_logs()
 
@@ -184,6 +188,7 @@ class Laboratory:
             has_ha_pools=self._has_ha_pools,
             versions=self.kind.versions,
             service=self.kind.service,
+            floating_ips=self.floating_ips,
         )
         if replicas != 2:
             for path in configurations.values():

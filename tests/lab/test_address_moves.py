@@ -56,6 +56,15 @@ def test_a_route_that_lingers_harms_nobody(run_scenario: RunScenario) -> None:
     assert findings["receiving"] == sorted(findings["clients"])
     assert max(findings["silences_s"].values()) < _SILENCE_S
     assert findings["new_connections"] == 0
+    assert findings["bystander_pings_lost"] == 0
+
+
+def test_a_host_that_boots_takes_its_address_if_nobody_answers_there(run_scenario: RunScenario) -> None:
+    findings = run_scenario("address_at_boot", timeout_s=_TIMEOUT_S)
+    assert findings["holders_if_free"] == ["a"]
+    assert len(findings["connected"]) == 1
+    assert "another gateway holds it" in findings["said_if_taken"]
+    assert findings["holders_if_taken"] == findings["takers"] != ["a"]
 
 
 def test_a_server_goes_on_with_tunnel_and_transport_mode(run_scenario: RunScenario) -> None:

@@ -33,3 +33,31 @@ def test_one_other_gateway_has_the_address(findings: Findings) -> None:
     (taker,) = findings["holders"]
     assert taker != "a"
     assert findings["reported"][taker]["client-moved"] == len(_KINDS)
+
+
+class TestByCommand:
+    """The example for a cloud moves the address: after a power cut, and then as an operator wants it."""
+
+    @pytest.fixture(scope="class")
+    def findings(self, run_scenario: RunScenario) -> Findings:
+        return run_scenario("address_by_command", timeout_s=150)
+
+    def test_the_api_is_asked_until_it_leads_the_address_to_the_taker(self, findings: Findings) -> None:
+        assert findings["refusals_left"] == 0
+        assert findings["assigned_to"] == [findings["taker"], findings["third"]]
+
+    def test_clients_go_on_both_times(self, findings: Findings) -> None:
+        assert findings["receiving"] == findings["receiving_again"] == sorted(findings["clients"])
+        assert findings["new_connections"] == 0
+        assert findings["repeated_sequence_numbers"] == []
+
+    def test_another_gateway_says_who_holds_it_and_why(self, findings: Findings) -> None:
+        listed = findings["listed"]
+        assert (listed["holder"], listed["reason"], listed["pinned"]) == (findings["taker"], "taken", True)
+        assert listed["takers"] == [findings["third"]]
+
+    def test_a_rehearsal_says_what_the_move_does(self, findings: Findings) -> None:
+        assert f"would go to {findings['third']} with 2 of 2 clients" in findings["rehearsed"]
+        assert findings["holders_after_rehearsal"] == [findings["taker"]]
+        assert findings["moved"].endswith(f"is at {findings['third']}\n")
+        assert findings["holders"] == [findings["third"]]

@@ -305,6 +305,16 @@ def follow_neighbours(address: str) -> None:
     _ip(ROUTER, [f"neighbour change {address} dev {_LAN} nud reachable"])
 
 
+def lead_to(address: str, gateway: Gateway) -> None:
+    """Have the router send what is for an address to a gateway, whoever has it."""
+    _ip(ROUTER, [f"route replace {address} via {gateway.address}"])
+
+
+def remove_address(gateway: Gateway, address: str) -> None:
+    """Take a service address off whatever interface of a gateway has it: it does not outlast a power cut."""
+    _ip(gateway.name, [f"address flush to {address}"])
+
+
 class Silence:
     """Has nothing pass a gateway's outside link from `begin` on. The link stays up: nobody is told.
 

@@ -17,6 +17,11 @@ _COPIES = 2
 _BEHIND_A_NAT = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
 
 
+def address_one(results: Path) -> dict[str, Any]:
+    """One client behind a NAT that lets nothing in from a new address."""
+    return _cut_power(results, clients=1, kind=ClientKind(service="lan", is_masqueraded=True))
+
+
 def address_masqueraded(results: Path) -> dict[str, Any]:
     """Clients behind a NAT that lets nothing in from a new address, every second one without MOBIKE."""
     return _cut_power(results, clients=_CLIENTS, kind=_BEHIND_A_NAT)
