@@ -182,6 +182,8 @@ class AddressesThere(AddressInput, frozen=True):
     taken."""
 
     addresses: tuple[IpAddress, ...]
+    counters: tuple[int, ...]
+    """Of the epochs under which it took them, in the same order; 0 where it does not know."""
 
 
 class AddressAction(Enum):
