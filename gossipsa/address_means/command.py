@@ -14,7 +14,7 @@ from collections.abc import Iterable
 
 import trio
 
-from gossipsa.address_means.host import HostAddresses, interface_index
+from gossipsa.address_means.host import HostAddresses, PlacedAddress, interface_index
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 
@@ -56,7 +56,7 @@ class Command:
         self._attempts = attempts
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
-        await self._host.add(address, interface_index(self._interface))
+        await self._host.add(address, interface_index(self._interface), epoch)
         try:
             await self._run("take", str(address), str(epoch.counter))
         except CommandFailedError:
@@ -71,9 +71,8 @@ class Command:
     async def announce(self, address: IpAddress) -> None:
         """The program does it."""
 
-    async def there(self, candidates: Iterable[IpAddress]) -> tuple[IpAddress, ...]:
-        listed = {placed.address for placed in await self._host.listed()}
-        return tuple(address for address in candidates if address in listed)
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        return await self._host.among(candidates)
 
     async def _run(self, *arguments: str) -> None:
         """Until it succeeds, or was tried often enough."""

@@ -3,6 +3,9 @@
 A service address has a prefix of its full length: it makes no network, and the kernel does not choose it for
 what the host itself sends. With IPv6 it is deprecated from the start for the same reason, and nobody is asked
 whether it is free (`nodad`): that would take a second, and who holds it is decided elsewhere.
+
+Its metric falls each time it changes hands. So a routing daemon can say which of two announcements is the
+newer one, and a gossipsa that starts anew finds under which epoch the host has it.
 """
 
 from __future__ import annotations
@@ -10,10 +13,12 @@ from __future__ import annotations
 import errno
 import socket
 import struct
+import sys
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import Epoch, IpAddress
 from gossipsa.kernel.xfrm.netlink import (
     HEADER,
     NETLINK_ROUTE,
@@ -31,7 +36,7 @@ from gossipsa.kernel.xfrm.uapi import family_of, unpack_address
 _RTM_NEWLINK = 16
 _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
-_IFA_ADDRESS, _IFA_LOCAL = 1, 2
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_RT_PRIORITY = 1, 2, 9
 _IFADDRMSG = struct.Struct("=BBBBI")
 _IFA_F_NODAD = 0x02
 _IFA_F_NOPREFIXROUTE = 0x200
@@ -39,6 +44,14 @@ _FOREVER_S = 0xFFFFFFFF
 _IFF_UP = 1
 _RTN_UNICAST = 1
 _SCOPE_LINK, _SCOPE_NOWHERE = 253, 255
+METRIC_FIRST = 10_000_000
+"""Fits the 24 bits of OSPF."""
+_METRIC_LAST = 1_000_000
+
+
+def metric_of(epoch: Epoch) -> int:
+    """The lower, the newer; never one that routes to clients have."""
+    return max(METRIC_FIRST - epoch.counter, _METRIC_LAST)
 
 
 class PlacedAddress(NamedTuple):
@@ -48,6 +61,12 @@ class PlacedAddress(NamedTuple):
     interface: int
     has_network: bool
     """False for one that stands alone, as service addresses do."""
+    metric: int
+
+    @property
+    def counter(self) -> int:
+        """Of the epoch under which it was taken; 0 for one that somebody else added."""
+        return METRIC_FIRST - self.metric if _METRIC_LAST <= self.metric <= METRIC_FIRST else 0
 
 
 class HostAddresses:
@@ -66,6 +85,11 @@ class HostAddresses:
             bytearray(request + bytes(_IFADDRMSG.size)), _decode, what="cannot list addresses"
         )
 
+    async def among(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        """Those of these addresses that are there. Raises KernelError."""
+        listed = {placed.address: placed for placed in await self.listed()}
+        return tuple(listed[address] for address in candidates if address in listed)
+
     async def interface_towards(self, address: IpAddress) -> int:
         """The interface in whose network an address lies. Raises KernelError if there is none."""
         (found,) = await self._requests.ask([encode_lookup(address)], decode_next_hop)
@@ -76,13 +100,9 @@ class HostAddresses:
             )
         return found.interface_index
 
-    async def add(self, address: IpAddress, interface: int, *, metric: int = 0) -> None:
-        """Raises KernelError.
-
-        Args:
-            metric: for routing daemons that announce addresses of interfaces; the kernel makes no route.
-        """
-        refusal = await self._execute(_RTM_NEWADDR, address, interface, metric=metric)
+    async def add(self, address: IpAddress, interface: int, epoch: Epoch) -> None:
+        """The kernel makes no route for it. Raises KernelError."""
+        refusal = await self._execute(_RTM_NEWADDR, address, interface, metric=metric_of(epoch))
         if refusal is not None and refusal.errno != errno.EEXIST:
             raise refusal.to_error(f"cannot add {address}")
 
@@ -190,4 +210,5 @@ def _decode(buffer: bytes | bytearray | memoryview, start: int, end: int) -> Pla
     if packed is None or family not in (socket.AF_INET, socket.AF_INET6):
         return None
     address = unpack_address(packed, family)
-    return PlacedAddress(address, interface, has_network=prefix_bits < address.max_prefixlen)
+    metric = int.from_bytes(values.get(_IFA_RT_PRIORITY, b""), sys.byteorder)
+    return PlacedAddress(address, interface, prefix_bits < address.max_prefixlen, metric)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from gossipsa.address_means.host import HostAddresses, interface_index
+from gossipsa.address_means.host import HostAddresses, PlacedAddress, interface_index
 from gossipsa.address_means.neighbours import announce
 from gossipsa.identifiers import Epoch, IpAddress
 
@@ -26,7 +26,7 @@ class Lan:
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
         index = await self._find(address)
-        await self._host.add(address, index)
+        await self._host.add(address, index, epoch)
         self._interfaces[address] = index
         announce(address, index)
 
@@ -39,10 +39,9 @@ class Lan:
         if index is not None:
             announce(address, index)
 
-    async def there(self, candidates: Iterable[IpAddress]) -> tuple[IpAddress, ...]:
-        listed = {placed.address: placed.interface for placed in await self._host.listed()}
-        found = tuple(address for address in candidates if address in listed)
-        self._interfaces.update((address, listed[address]) for address in found)
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        found = await self._host.among(candidates)
+        self._interfaces.update((placed.address, placed.interface) for placed in found)
         return found
 
     async def _find(self, address: IpAddress) -> int:

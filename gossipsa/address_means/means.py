@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from gossipsa.address_means.command import Command
-from gossipsa.address_means.host import HostAddresses
+from gossipsa.address_means.host import HostAddresses, PlacedAddress
 from gossipsa.address_means.lan import Lan
 from gossipsa.address_means.route import Route
 from gossipsa.address_means.settings import MeansSettings
@@ -28,7 +28,7 @@ class AddressMeans(Protocol):
     async def announce(self, address: IpAddress) -> None:
         """Tell the network once more. Raises GossipsaError."""
 
-    async def there(self, candidates: Iterable[IpAddress]) -> tuple[IpAddress, ...]:
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         """Those of these addresses that the host has already. Raises GossipsaError."""
 
 

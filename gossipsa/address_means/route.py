@@ -9,18 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from gossipsa.address_means.host import HostAddresses, interface_index
+from gossipsa.address_means.host import HostAddresses, PlacedAddress, interface_index, metric_of
 from gossipsa.identifiers import Epoch, IpAddress
 
 DEVICE = "gossipsa"
-METRIC_FIRST = 10_000_000
-"""Fits the 24 bits of OSPF."""
-_METRIC_LAST = 1_000_000
-
-
-def metric_of(epoch: Epoch) -> int:
-    """The lower, the newer; never one that routes to clients have."""
-    return max(METRIC_FIRST - epoch.counter, _METRIC_LAST)
 
 
 class Route:
@@ -44,7 +36,7 @@ class Route:
             await self._host.make_device(DEVICE)
         index = interface_index(self._name or DEVICE)
         metric = metric_of(epoch)
-        await self._host.add(address, index, metric=metric)
+        await self._host.add(address, index, epoch)
         await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
 
     async def leave(self, address: IpAddress) -> None:
@@ -55,6 +47,5 @@ class Route:
     async def announce(self, address: IpAddress) -> None:
         """The routing daemon does it."""
 
-    async def there(self, candidates: Iterable[IpAddress]) -> tuple[IpAddress, ...]:
-        listed = {placed.address for placed in await self._host.listed()}
-        return tuple(address for address in candidates if address in listed)
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        return await self._host.among(candidates)

@@ -34,6 +34,7 @@ class ServiceAddress:
         "since_ns",
         "state",
         "turn_ns",
+        "was_left_here",
     )
 
     def __init__(self, address: IpAddress) -> None:
@@ -68,6 +69,8 @@ class ServiceAddress:
         self.reason = Reason.HOME
         self.since_ns = 0
         """When we got it."""
+        self.was_left_here = False
+        """True if an earlier boot of ours held it to its end."""
         self.is_pinned = False
         self.returns = 0
         """How often we gave it back to its home."""

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from gossipsa.addresses.messages import AddressClaim, AddressNetwork, TellAddresses
+from gossipsa.addresses.address import ServiceAddress
+from gossipsa.addresses.messages import AddressClaim, AddressNetwork, Reason, TellAddresses
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.served_clients import Copies
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.takeover.adoption import SETTLING_NS
 
 _S = 1_000_000_000
 
@@ -71,7 +73,7 @@ class AddressNews(Part):
                     held_s=(now_ns - known.since_ns) // _S,
                     takers=self._takers.tell(known.address),
                     pinned=known.is_pinned,
-                    used=self._clients.has_any(known.address),
+                    used=_may_have_clients(known, now_ns) or self._clients.has_any(known.address),
                 )
                 for known in self._known.held()
             ),
@@ -81,3 +83,8 @@ class AddressNews(Part):
                 for network in self._settings.takes
             ),
         )
+
+
+def _may_have_clients(known: ServiceAddress, now_ns: int) -> bool:
+    """True while those that an earlier boot served there are yet to be found."""
+    return known.reason is Reason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS

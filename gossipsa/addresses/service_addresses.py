@@ -170,10 +170,10 @@ class ServiceAddresses(Part):
     def handle(self, event: AddressInput, *, now_ns: int) -> None:
         """What the driver did."""
         match event:
-            case AddressesThere(addresses=addresses):
+            case AddressesThere(addresses=addresses, counters=counters):
                 self._has_looked = True
-                for address in addresses:
-                    self._fire(self._known.meet(address), Event.FOUND, now_ns)
+                for address, counter in zip(addresses, counters, strict=True):
+                    self._found(self._known.meet(address), counter, now_ns)
             case AddressTaken(address=address):
                 self._fire(self._known.meet(address), Event.TAKEN, now_ns)
             case AddressLeft(address=address):
@@ -256,6 +256,13 @@ class ServiceAddresses(Part):
             self._outbox.do(ListenForClients(address=address, sources=sources))
         self._news.send(now_ns=now_ns)
 
+    def _found(self, known: ServiceAddress, counter: int, now_ns: int) -> None:
+        """It keeps its rank: whoever lost it to an earlier boot must not win it back by our start."""
+        known.reason = Reason.FOUND
+        known.epoch = Epoch(max(counter, 1), self._me.boot)
+        known.was_left_here = counter > 0
+        self._fire(known, Event.FOUND, now_ns)
+
     def _carry_out(self, request: AddressRequested, now_ns: int) -> None:
         """What an operator wants of an address that is here."""
         known = self._known.get(request.address)
@@ -328,9 +335,6 @@ class ServiceAddresses(Part):
     def _hold(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
         known.since_ns = now_ns
         known.left_ns = None
-        if event is Event.FOUND:
-            known.reason = Reason.FOUND
-            known.epoch = Epoch(1, self._me.boot)
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
         self._succession.forget(known)

@@ -18,6 +18,7 @@ from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 if TYPE_CHECKING:
     # Loads pyroute2, which the in-memory kernel does without.
     from gossipsa.address_means.client_packets import ClientPackets
+    from gossipsa.address_means.host import PlacedAddress
     from gossipsa.address_means.means import AddressMeans
 
 
@@ -25,7 +26,7 @@ logger = logging.getLogger(__name__)
 
 LOOK_INTERVAL_S = 2.0
 """A link that goes down takes IPv6 addresses along, and what configures it removes those it does not know."""
-_AT_THE_START = Epoch(1, BootId(bytes(BOOT_ID_BYTES)))
+_EARLIER_BOOT = BootId(bytes(BOOT_ID_BYTES))
 
 
 class AddressHolder:
@@ -71,9 +72,10 @@ class AddressHolder:
 
     async def run(self) -> None:
         """Carry out until cancelled."""
-        found = await self._find_there()
-        self._held = {address: TakeAddress(address=address, epoch=_AT_THE_START) for address in found}
-        await self._tell(AddressesThere(addresses=found))
+        found = {placed.address: placed.counter for placed in await self._find_there()}
+        for address, counter in found.items():
+            self._held[address] = TakeAddress(address=address, epoch=Epoch(counter, _EARLIER_BOOT))
+        await self._tell(AddressesThere(addresses=tuple(found), counters=tuple(found.values())))
         async with trio.open_nursery() as nursery:
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)
@@ -85,7 +87,7 @@ class AddressHolder:
                 await self._changed.wait()
                 self._changed = trio.Event()
 
-    async def _find_there(self) -> tuple[IpAddress, ...]:
+    async def _find_there(self) -> tuple[PlacedAddress, ...]:
         """Service addresses that an earlier boot left, or that came at the host's start."""
         try:
             fixed = self._fixed()
@@ -102,7 +104,7 @@ class AddressHolder:
             if not self._held:
                 continue
             try:
-                there = await self._means.there(self._held)
+                there = {placed.address for placed in await self._means.there(self._held)}
             except GossipsaError:
                 continue
             for address, effect in self._held.items():

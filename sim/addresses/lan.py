@@ -34,7 +34,7 @@ class Host:
     """One gateway. Its peers are what it sees of the others.
 
     Attributes:
-        has: the service addresses on its interface.
+        has: the service addresses on its interface, and the counters of their epochs.
         is_on: it has power; its IKE daemon runs unless `has_charon` is False.
         refuses: it can take no address now.
         serves: an address at which it has a client.
@@ -45,7 +45,7 @@ class Host:
         self.name = GatewayName(f"g{number}")
         self.fixed: IpAddress = _NETWORK[10 + number]
         self.home: IpAddress = _NETWORK[100 + number]
-        self.has: dict[IpAddress, None] = {}
+        self.has: dict[IpAddress, int] = {}
         self.is_on = False
         self.has_charon = True
         self.refuses = False
@@ -121,14 +121,13 @@ class Host:
         )
         self.run(lambda core, now_ns: core.start(now_ns=now_ns))
         self.run(lambda core, _: core.ike_daemon_is(there=self.has_charon))
-        self.feed(AddressesThere(addresses=tuple(self.has)))
+        self.feed(AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values())))
 
     def stop(self, *, keeps: bool = False) -> None:
         """Loses power. `keeps`: its configuration gives it its addresses again when it boots."""
         self.is_on = False
         self.core = None
-        if not keeps:
-            self.has.clear()
+        self.has = dict.fromkeys(self.has, 0) if keeps else {}
 
     def feed(self, event: AddressInput) -> None:
         self.run(lambda core, now_ns: core.handle(event, now_ns=now_ns))
@@ -177,7 +176,7 @@ class Host:
         elif isinstance(effect, TakeAddress):
             if address not in self.has:
                 self.lan.note_taken(self, address)
-            self.has[address] = None
+            self.has[address] = effect.epoch.counter
             self.lan.neighbours[address] = self
             self.feed(AddressTaken(address=address))
         else:

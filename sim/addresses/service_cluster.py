@@ -40,14 +40,14 @@ class ServiceHost(Host):
 
     Attributes:
         home: belongs to it.
-        has: the service addresses on its interface.
+        has: the service addresses on its interface, and the counters of their epochs.
         denies: it can take none now.
     """
 
     def __init__(self, name: str, *, world: ServiceCluster, **parts: Any) -> None:
         super().__init__(name, world=world, **parts)
         self.home: IpAddress = self.ike_address + _FROM_OWN_TO_SERVICE
-        self.has: dict[IpAddress, None] = {}
+        self.has: dict[IpAddress, int] = {}
         self.denies = False
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
@@ -65,7 +65,7 @@ class ServiceHost(Host):
         """As `gossipsa addresses boot` has it: its own address is taken if nobody answers there."""
         holder = self._lan.gateway_at(self.home, self)
         if holder is None or not self._lan.network.passes(self.name, holder.name, Traffic.IKE):
-            self._take(self.home)
+            self._take(self.home, 0)
         super().power_on()
 
     def power_off(self) -> None:
@@ -79,7 +79,7 @@ class ServiceHost(Host):
         if self.process is not None and self.process is not before:
             self._wanted.clear()
             self._awaited.clear()
-            self.process.feed(AddressesThere(addresses=tuple(self.has)))
+            self.process.feed(AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values())))
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -112,13 +112,13 @@ class ServiceHost(Host):
         elif self.denies:
             process.feed(AddressFailed(address=address, reason="the host denies it"))
         else:
-            self._take(address)
+            self._take(address, effect.epoch.counter)
             for after_s in Lan.announced_after_s:
                 self.clock.after(int(after_s * SECOND_NS), partial(self._announce, effect, process))
             process.feed(AddressTaken(address=address))
 
-    def _take(self, address: IpAddress) -> None:
-        self.has[address] = None
+    def _take(self, address: IpAddress, counter: int) -> None:
+        self.has[address] = counter
         self._lan.announce(address, self)
 
     def _announce(self, effect: AddressEffect, process: Process) -> None:

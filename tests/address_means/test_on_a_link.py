@@ -10,9 +10,9 @@ import pytest
 import trio
 
 from gossipsa.address_means.command import Command, CommandFailedError
-from gossipsa.address_means.host import HostAddresses
+from gossipsa.address_means.host import METRIC_FIRST, HostAddresses
 from gossipsa.address_means.lan import Lan
-from gossipsa.address_means.route import METRIC_FIRST, Route
+from gossipsa.address_means.route import Route
 from gossipsa.core.effects import LeaveAddress, TakeAddress
 from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.settings import AddressSettings
@@ -116,7 +116,8 @@ async def test_inside_the_route_of_the_latest_holder_has_the_lowest_metric(link,
     assert f"metric {METRIC_FIRST - 4}" in shown
     # FRR goes by that of the address.
     assert f"{address}/{address.max_prefixlen} metric {METRIC_FIRST - 4} " in ip("address", "show", "near")
-    assert await route.there([address, FIXED]) == (address, FIXED)
+    there = await route.there([address, FIXED])
+    assert [(placed.address, placed.counter) for placed in there] == [(address, 4), (FIXED, 0)]
     await route.leave(address)
     assert ip(f"-{address.version}", "route", "show", "proto", "118") == ""
     assert str(address) not in ip("address")
@@ -161,7 +162,7 @@ async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_repo
 
 @inside
 async def test_inside_the_holder_finds_what_is_there_and_answers_for_each_step(link, host, monkeypatch):
-    ip("address", "add", f"{SERVICE}/32", "dev", "near")
+    await Lan(host, interface="").take(SERVICE, EPOCH)
     told, heard = trio.open_memory_channel(99)
 
     async def listed():
@@ -179,7 +180,7 @@ async def test_inside_the_holder_finds_what_is_there_and_answers_for_each_step(l
     with trio.fail_after(10):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(holder.run)
-            assert await heard.receive() == AddressesThere(addresses=(SERVICE,))
+            assert await heard.receive() == AddressesThere(addresses=(SERVICE,), counters=(EPOCH.counter,))
             holder.submit(TakeAddress(address=other, epoch=EPOCH))
             assert await heard.receive() == AddressTaken(address=other)
             for taken in (other, SERVICE):

@@ -38,7 +38,7 @@ def test_an_address_goes_on_though_it_was_there_before_the_taker():
     lan = Lan(2, seed=1)
     for host in lan.hosts.values():
         host.stop()
-        host.has[host.home] = None
+        host.has[host.home] = 0
         host.start()
     for _ in range(50):
         lan.run(100 * MS)
@@ -91,6 +91,22 @@ def test_a_gateway_that_boots_with_its_address_gives_it_up_to_whoever_serves_the
     lan.run(2 * S)
     assert lan.holders(dead.home) == [taker]
     assert lan.neighbours[dead.home].name == taker
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_taker_whose_gossipsa_begins_anew_keeps_the_address(seed):
+    """The gateway from which it took it is back before the taker has found its clients again."""
+    lan = Lan(2, seed=seed)
+    lan.run(5 * S)
+    former, taker = lan.hosts["g0"], lan.hosts["g1"]
+    former.serves = former.home
+    lan.is_deaf = True
+    lan.cut = {frozenset(("g0", "g1"))}
+    lan.run(5 * S)
+    taker.start()
+    lan.cut.clear()
+    lan.run(3 * S)
+    assert lan.holders(former.home) == ["g1"]
 
 
 def test_an_address_that_the_first_taker_cannot_take_goes_to_the_next(lan):
