@@ -67,6 +67,7 @@ _PASSING_NS = 5 * _S
 _FAILED_NS = 30 * _S
 """After a refusal of our own host."""
 _LEAVE_AGAIN_NS = 1 * _S
+_TELL_AGAIN_NS = 5 * _S
 
 
 class ServiceAddresses(Part):
@@ -327,6 +328,8 @@ class ServiceAddresses(Part):
             case State.ASKED:
                 # Takers that do not answer are not awaited: they may have died too.
                 self._fire(known, Event.GRANTED, now_ns)
+            case State.HELD:
+                self._tell_neighbours_again(known)
             case State.LEAVING:
                 self._outbox.do(LeaveAddress(address=known.address))
             case State.YIELDED:
@@ -367,6 +370,9 @@ class ServiceAddresses(Part):
         self._outbox.report("address-failed", detail=f"{known.address}: {reason}")
         if known.state is State.LEAVING:
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
+        elif known.state is State.HELD:
+            # It may lead to a gateway that has it no more.
+            self._timers.set(known.address, now_ns + _TELL_AGAIN_NS)
         elif known.state is State.TAKING:
             for name in self._succession.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))

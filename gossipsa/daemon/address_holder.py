@@ -119,13 +119,13 @@ class AddressHolder:
             if announcing is not None:
                 announcing.cancel()
             try:
-                self._held.pop(address, None)
                 if isinstance(effect, TakeAddress):
                     await self._means.take(address, effect.epoch)
                     self._held[address] = effect
                     nursery.start_soon(self._announce, address)
                     answer: Input = AddressTaken(address=address)
                 else:
+                    self._held.pop(address, None)
                     await self._means.leave(address)
                     answer = AddressLeft(address=address)
             except GossipsaError as error:

@@ -151,6 +151,10 @@ async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_repo
     assert log.read_text() == f"take {SERVICE} 3\nleave {SERVICE}\n"
     log.unlink()
     await command(f"echo >> {log}; test $(wc -l < {log}) = 3", attempts=3).take(SERVICE, EPOCH)
+    with pytest.raises(CommandFailedError):
+        await command("exit 1").take(SERVICE, EPOCH)
+    assert str(SERVICE) in ip("address"), "it was here, and has clients"
+    await command("true").leave(SERVICE)
     with pytest.raises(CommandFailedError, match="exit status 7: no such address"):
         await command("echo no such address >&2; exit 7").take(SERVICE, EPOCH)
     assert str(SERVICE) not in ip("address")

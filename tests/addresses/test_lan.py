@@ -263,6 +263,23 @@ def test_after_a_partition_an_address_stays_with_the_gateway_that_has_its_client
     assert (holder == "g0") is has_clients
 
 
+def test_the_network_is_told_again_until_that_succeeds(lan):
+    """The address stays where its clients are, and leads to the gateway that gave it up."""
+    alone = lan.hosts["g0"]
+    alone.serves = alone.home
+    lan.is_deaf = True
+    lan.cut = {frozenset(("g0", "g1")), frozenset(("g0", "g2"))}
+    lan.run(5 * S)
+    alone.refuses = True
+    lan.cut.clear()
+    lan.run(3 * S)
+    assert lan.held(alone.home) == ["g0"]
+    assert lan.neighbours[alone.home] is not alone
+    alone.refuses = False
+    lan.run(6 * S)
+    assert lan.neighbours[alone.home] is alone
+
+
 def test_an_address_that_was_refused_and_whose_former_holder_died_goes_on():
     """The host refused what was passed to it, and nobody else is left."""
     lan = Lan(2, seed=1)
