@@ -70,15 +70,12 @@ class AddressPlaces(Part):
         return known.state in OURS or (known.state in (State.WATCHED, State.ASKED) and is_next)
 
     def is_served_elsewhere(self, address: IpAddress) -> bool:
-        """True if another gateway that lives has it, or takes it now."""
+        """True if another gateway that lives has it, or would take it."""
         known = self._known.get(address)
         if known is None or self.is_served_here(address):
             return False
-        if known.rival is not None and self._peers.is_live(known.rival):
-            return True
-        if known.doubted is None:
-            return known.holder is not None and self._peers.is_live(known.holder)
-        return known.is_dead and any(map(self._peers.is_live, self._turns.takers_of(known)))
+        others = (known.rival, *known.claims, *self._turns.takers_of(known))
+        return any(name and name != self._me.gateway and self._peers.is_live(name) for name in others)
 
     def could_be_here(self, address: IpAddress) -> bool:
         """True for a service address that we would take if its holder died."""
