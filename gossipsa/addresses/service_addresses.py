@@ -108,6 +108,7 @@ class ServiceAddresses(Part):
         self._succession = Succession(
             shared,
             news=self._news,
+            turns=self._turns,
             timers=self._timers,
             can_take=self._can_take,
             fire=self._fire,

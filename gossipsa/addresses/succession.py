@@ -12,6 +12,7 @@ from gossipsa.addresses.messages import AddressVerdict, AnswerForAddress, AskFor
 from gossipsa.addresses.news import AddressNews
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.states import OURS, Event, State
+from gossipsa.addresses.turns import Turns
 from gossipsa.core.effects import TakeAddress
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
@@ -34,12 +35,14 @@ class Succession(Part):
         shared: Shared,
         *,
         news: AddressNews,
+        turns: Turns,
         timers: Timers[IpAddress],
         can_take: Callable[[ServiceAddress], bool],
         fire: Callable[[ServiceAddress, Event, int], None],
     ) -> None:
         super().__init__(shared)
         self._news = news
+        self._turns = turns
         self._timers = timers
         self._can_take = can_take
         self._fire = fire
@@ -55,16 +58,20 @@ class Succession(Part):
 
     def entered(self, known: ServiceAddress) -> None:
         """An address is in another state."""
-        if known.state is State.WATCHED:
+        if known.state in (State.WATCHED, State.ASKED):
             self._watched[known.address] = None
         else:
             self._watched.pop(known.address, None)
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
         """An IKE daemon gave a sign of life, at one of the addresses where we asked."""
-        for known in map(self._known.__getitem__, self._watched):
+        for known in [self._known[each] for each in self._watched]:
             if known.doubted == name and known.liveness is not None:
                 known.liveness.hear_answer(address, now_ns=now_ns)
+                if address == known.address and known.state is State.ASKED:
+                    # A taker that we do not hear was quicker.
+                    self._outbox.report("address-vetoed", gateway=name, detail=f"{address}: it answers")
+                    self._fire(known, Event.VETOED, now_ns)
 
     def doubt(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
         if known.state is State.ELSEWHERE:
@@ -92,12 +99,22 @@ class Succession(Part):
         for probe in liveness.tick(now_ns=now_ns):
             self._outbox.do(probe)
         verdict = liveness.verdict(round_trip_ns=self._round_trip_ns(name), now_ns=now_ns)
-        if verdict is IkeVerdict.UNDECIDED:
+        if verdict is IkeVerdict.UNDECIDED or known.state is State.ASKED:
             return
-        if known.questions:
-            self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
-        elif verdict is IkeVerdict.SILENT and self._is_due(known, now_ns):
+        is_due = verdict is IkeVerdict.SILENT and self._is_due(known, now_ns)
+        if is_due and all(self._turns.is_before(known, asker) for asker in known.questions):
+            self._outbid_askers(known)
             self._fire(known, Event.SILENT, now_ns)
+        elif known.questions:
+            self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
+
+    def _outbid_askers(self, known: ServiceAddress) -> None:
+        """All turns have come if the holder's IKE daemon outlived its gossipsa. The order holds all the same:
+        the first one is at the clients already."""
+        questions, known.questions = known.questions, {}
+        known.promised = max((known.promised, *questions.values()))
+        for name, epoch in questions.items():
+            self._reply(name, known, epoch, AddressVerdict.OUTBID)
 
     def _is_due(self, known: ServiceAddress, now_ns: int) -> bool:
         return known.is_dead and now_ns >= known.turn_ns and self._can_take(known)

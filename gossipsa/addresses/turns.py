@@ -25,6 +25,10 @@ class Turns(Part):
         """True if nobody before us lives, as far as we hear."""
         return not any(map(self._peers.is_live, self._before_us(known)))
 
+    def is_before(self, known: ServiceAddress, name: GatewayName) -> bool:
+        """True if our turn comes before that of another gateway."""
+        return self.has_one(known) and name not in self._before_us(known)
+
     def wait_ns(self, known: ServiceAddress) -> int:
         """How long to leave it to those before us.
 
