@@ -157,6 +157,7 @@ class ServiceCluster(Cluster):
         """By client: the gateway that it answered last."""
         self._askers: dict[tuple[bytes, int], set[str]] = {}
         """By IKE_SA and message ID: the gateways that asked a client something."""
+        self._answered: set[tuple[bytes, int]] = set()
         super().__init__(*arguments, **named)
 
     # Where addresses are.
@@ -245,7 +246,8 @@ class ServiceCluster(Cluster):
         """Whose call a client answers, at an address that is there, that gateway has it."""
         before = self._served_by[client.name]
         is_heard = host.is_up and self.hosts[host.name].is_here(destination.address)
-        if host.name != before and is_heard and self._has_asked(host, data):
+        is_asked = is_heard and self._is_first_answer(host, data)
+        if is_asked and host.name != before and destination.address in SERVICE_NETWORK:
             self._came_to(client, host)
         super().hear_client(client, host, data, source, destination)
 
@@ -255,13 +257,19 @@ class ServiceCluster(Cluster):
         if not header.is_response and header.exchange is not ExchangeType.IKE_SA_INIT:
             self._askers.setdefault((header.spi_i, header.message_id), set()).add(gateway)
 
-    def _has_asked(self, host: Host, data: bytes) -> bool:
-        """True for an answer that goes to whoever asked. Others that hear it do not have the client."""
+    def _is_first_answer(self, host: Host, data: bytes) -> bool:
+        """True for an answer that goes to whoever asked. Others that hear it do not have the client, nor has
+        one to which it is repeated."""
         try:
             header = decode_header(data)
         except PeerError:
             return False
-        return header.is_response and host.name in self._askers.get((header.spi_i, header.message_id), ())
+        question = (header.spi_i, header.message_id)
+        is_asked = header.is_response and host.name in self._askers.get(question, ())
+        if not is_asked or question in self._answered:
+            return False
+        self._answered.add(question)
+        return True
 
     def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
         """It was told where its gateway is, which may be where it was."""
