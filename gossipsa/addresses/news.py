@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from gossipsa.addresses.address import ServiceAddress
+from gossipsa.addresses.address import NO_EPOCH, ServiceAddress
 from gossipsa.addresses.messages import AddressClaim, AddressNetwork, Reason, TellAddresses
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.served_clients import Copies
+from gossipsa.addresses.states import State
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
 from gossipsa.takeover.adoption import SETTLING_NS
 
@@ -42,11 +43,17 @@ class AddressNews(Part):
             self.changed()
 
     def place_copies(self) -> None:
-        """The clients of an address have their copies where it would go, and all in the same order."""
+        """The clients of an address have their copies where it would go, and all in the same order;
+        or where it has gone from here."""
         places: dict[IpAddress, tuple[Holder, ...]] = {}
-        for known in self._known.held():
-            holders = (self._peers.holder(name) for name in self._takers.order(known.address))
-            places[known.address] = tuple(holder for holder in holders if holder is not None)
+        for known in self._known:
+            if known.state is State.HELD:
+                names = self._takers.order(known.address)
+            elif known.epoch != NO_EPOCH and (name := known.holder or known.passed_to) is not None:
+                names = (name,)
+            else:
+                continue
+            places[known.address] = tuple(holder for holder in map(self._peers.holder, names) if holder)
         self._copies.place_together(places)
 
     def send(self, *, now_ns: int) -> None:

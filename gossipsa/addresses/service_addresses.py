@@ -31,6 +31,7 @@ from gossipsa.addresses.messages import (
 )
 from gossipsa.addresses.news import AddressNews
 from gossipsa.addresses.part import Part, Shared
+from gossipsa.addresses.partings import Partings
 from gossipsa.addresses.places import AddressPlaces
 from gossipsa.addresses.planned import PlannedPasses
 from gossipsa.addresses.served_clients import Copies, ServedClients
@@ -113,7 +114,7 @@ class ServiceAddresses(Part):
             can_take=self._can_take,
             fire=self._fire,
         )
-        self._left: list[IpAddress] = []
+        self._partings = Partings(shared)
         self._came: list[IpAddress] = []
         self._has_looked = False
         """True once the driver said what the host has."""
@@ -136,8 +137,7 @@ class ServiceAddresses(Part):
 
     def take_left(self) -> tuple[IpAddress, ...]:
         """Addresses that we have given up since the last call: their clients speak to another gateway."""
-        left, self._left = tuple(self._left), []
-        return left
+        return self._partings.take_due(now_ns=self._now_ns)
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses that we have got since the last call: their clients are ours to take, at once."""
@@ -151,6 +151,7 @@ class ServiceAddresses(Part):
             self._review_ns,
             self._timers.next_deadline_ns(),
             self.paths.next_deadline_ns(),
+            self._partings.next_deadline_ns(),
             self._succession.next_deadline_ns(now_ns=self._now_ns),
         )
 
@@ -351,7 +352,7 @@ class ServiceAddresses(Part):
         if event is Event.FAILED:
             wait_ns = _FAILED_NS
         elif event is Event.LEFT:
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
             if known.passed_to is None:
                 # Who holds it has said so, and may never have heard that we had it.
@@ -377,7 +378,7 @@ class ServiceAddresses(Part):
         elif known.state is State.TAKING:
             for name in self._succession.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
             self._fire(known, Event.FAILED, now_ns)
 
     # Who holds what
@@ -422,7 +423,7 @@ class ServiceAddresses(Part):
         known.left_ns = None
         if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
             # Clients that we found here before we heard of that speak to it.
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
             # An earlier boot of its own had a higher one: others go by that.
             self._outbox.send(
