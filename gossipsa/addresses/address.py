@@ -23,8 +23,10 @@ class ServiceAddress:
         "heirs",
         "is_dead",
         "is_pinned",
+        "keepers",
         "left_ns",
         "liveness",
+        "lost_ns",
         "passed_to",
         "promised",
         "questions",
@@ -71,6 +73,10 @@ class ServiceAddress:
         """When we got it."""
         self.was_left_here = False
         """True if an earlier boot of ours held it to its end."""
+        self.lost_ns = 0
+        """When we last released clients of it."""
+        self.keepers: tuple[GatewayName, ...] = ()
+        """Who has their copies."""
         self.is_pinned = False
         self.returns = 0
         """How often we gave it back to its home."""

@@ -132,7 +132,7 @@ class Paths:
         self._callable.update(test.waiting)
 
     def address_came(self, address: IpAddress) -> None:
-        """The host has it since now: clients that wait for that are tried at once.
+        """The host has it since now, or alone: clients that wait for that are tried at once.
 
         Some had their tries before, when it was elsewhere: those have to be heard.
         """

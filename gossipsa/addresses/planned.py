@@ -1,4 +1,5 @@
-"""Where an address that is here goes by plan: to a taker when this gateway is emptied, or back home."""
+"""Where an address that is here goes by plan: to a taker when this gateway is emptied, or has lost its
+clients; or back home."""
 
 from __future__ import annotations
 
@@ -8,6 +9,8 @@ from gossipsa.identifiers import GatewayName
 
 _RETURNS_COUNTED_MAX = 6
 """Each return doubles the time for which the home has to have been well, so often at most."""
+_LOST_NS = 5_000_000_000
+"""Later the replicas are about to call lost clients by redirects."""
 
 
 class PlannedPasses(Part):
@@ -27,6 +30,12 @@ class PlannedPasses(Part):
         """The first one that could take it now."""
         takers = self._takers.order(known.address)
         return next((name for name in takers if self._clients.has_copies(known.address, name)), None)
+
+    def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+        """Who could go on with clients that were lost here, if nobody else is served at the address."""
+        if not known.keepers or now_ns - known.lost_ns >= _LOST_NS or self._clients.has_any(known.address):
+            return None
+        return next((name for name in self._takers.order(known.address) if name in known.keepers), None)
 
     def home(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """Where it belongs, if that has been well for long enough."""

@@ -54,6 +54,7 @@ from gossipsa.core.outbox import Outbox
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+from gossipsa.takeover.adoption import SETTLING_NS
 from gossipsa.takeover.peers import Peers
 
 _MS = 1_000_000
@@ -119,6 +120,8 @@ class ServiceAddresses(Part):
         self._has_looked = False
         """True once the driver said what the host has."""
         self._has_ike_daemon = False
+        self._settled_ns = 0
+        """Until then it may have clients of which we do not know."""
         self._is_draining = False
         self._first_ns: int | None = None
         self._came_ns = 0
@@ -162,9 +165,21 @@ class ServiceAddresses(Part):
         self._now_ns = now_ns
         self.places.advance(now_ns)
 
-    def ike_daemon_is(self, *, there: bool) -> None:
-        """Without one we take no address. Those that are here stay: the kernel forwards."""
+    def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
+        """Without one we take no address. Those that are here stay: the kernel forwards.
+
+        Args:
+            has_clients: perhaps some of which there is no record yet.
+        """
         self._has_ike_daemon = there
+        self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
+
+    def clients_released(self, address: IpAddress, replicas: tuple[Holder, ...], *, now_ns: int) -> None:
+        """Nothing here serves them, and replicas are to take them: that takes their address."""
+        known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
+        if known is not None and now_ns >= self._settled_ns:
+            known.lost_ns, known.keepers = now_ns, tuple(holder.gateway for holder in replicas)
+            self._review_ns = now_ns
 
     def drain(self, *, draining: bool) -> None:
         """Takes no address while that lasts. Those that are here go to their first takers (`_review`)."""
@@ -340,6 +355,9 @@ class ServiceAddresses(Part):
     def _hold(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
         known.since_ns = now_ns
         known.left_ns = None
+        if known.reason in (Reason.TAKEN, Reason.PASSED):
+            # Its clients come with it.
+            known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
         self._succession.forget(known)
@@ -402,6 +420,7 @@ class ServiceAddresses(Part):
         del known.heard_ns[name]
         if known.state is State.HELD:
             self._tell_neighbours_again(known)
+            self.paths.address_came(known.address)
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
@@ -508,13 +527,15 @@ class ServiceAddresses(Part):
         return now_ns >= known.left_ns + _PASSING_NS + self._turns.wait_ns(known)
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
-        """An address leaves a gateway that is being emptied, and goes home if it is to, with its clients."""
+        """An address follows clients that were lost here, leaves a gateway that is being emptied, and goes
+        home if it is to."""
         if known.is_pinned:
             return
-        if self._is_draining:
+        to = self._planned.keeper(known, now_ns)
+        if to is None and self._is_draining:
             # The kernel forwards, and an address moves everybody: without an IKE daemon it stays.
             to = self._planned.heir(known) if self._has_ike_daemon else None
-        else:
+        elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None
         if to is not None:
