@@ -325,7 +325,7 @@ class Clients:
             case inputs.IkeDaemonStarted(resumed=resumed):
                 self._has_ike_daemon = True
                 self._coordinator.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
-                self.service_addresses.ike_daemon_is(there=True)
+                self.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
                 self._kept_addresses.ike_daemon_started(
                     address
                     for owned in self._replicator.owned()
@@ -555,6 +555,8 @@ class Clients:
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
+        for address, replicas in self._adoption.take_released_at().items():
+            self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
         self._coordinator.finish(now_ns=now_ns)
         self._connections.keep_own(now_ns=now_ns)

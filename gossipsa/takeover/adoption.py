@@ -23,7 +23,7 @@ import msgspec
 from gossipsa.core.effects import AdoptClients, DeleteUnusedRoutes, RemoveClient, RouteClient
 from gossipsa.core.inputs import ClientsAdopted
 from gossipsa.core.outbox import Outbox, StateMessage
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.messages import (
     DropRecords,
@@ -102,6 +102,7 @@ class Adoption(Part):
         """Clients that nothing serves, here or elsewhere."""
         self._callers: dict[Holder, tuple[ClientId, ...]] = {}
         """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
+        self._released_at: dict[IpAddress, tuple[Holder, ...]] = {}
 
     @property
     def has_started(self) -> bool:
@@ -253,6 +254,11 @@ class Adoption(Part):
                 self._replicator.disown(client, is_released=True)
                 self._release([owned.record])
 
+    def take_released_at(self) -> dict[IpAddress, tuple[Holder, ...]]:
+        """To which addresses clients speak that were released since the last call, and who has copies."""
+        released_at, self._released_at = self._released_at, {}
+        return released_at
+
     def _take_back(self, client: ClientId, now_ns: int) -> None:
         """Nothing serves a client, and nobody else has its record: it is called as if it had brought that."""
         owned = self._replicator.get(client)
@@ -384,6 +390,7 @@ class Adoption(Part):
                     taken.setdefault(name, []).append(ownership)
                 continue
             self._replicator.release(record.client)
+            self._released_at[record.state.ike_sa.local.address] = record.replicas
             for name in holders:
                 released.setdefault(name, []).append(RecordVersion.of(record))
         for name, ownerships in taken.items():
