@@ -550,6 +550,8 @@ class Clients:
         self._handovers.finish(now_ns=now_ns)
         for spis in self.service_addresses.paths.take_callable():
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
+            self._handovers.call_now(spis, now_ns=now_ns)
+            self._used_message_ids.call_now(spis, now_ns=now_ns)
         for address in self.service_addresses.take_came():
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():

@@ -35,6 +35,7 @@ import msgspec
 
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.replication.messages import in_parts
 from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.takeover.conflict import Conflicts, has_heard
@@ -278,6 +279,13 @@ class Handovers(Part):
         if handover is not None and handover.redirect is not None and handover.redirect.hear(data):
             self._fire(handover, HandoverEvent.ANSWERED, now_ns)
 
+    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """What is sent to a client reaches it, and its answer us, since a moment."""
+        client = self._replicator.index.with_ike_sa(spis)
+        handover = self._handovers.get(client) if client is not None else None
+        if handover is not None and handover.state is HandoverState.RECALLING and not handover.unsent:
+            self._send_redirect(handover, now_ns)
+
     def answered_late(self, late: Behind, *, now_ns: int) -> None:
         """A client that was called back in vain has heard it after all."""
         owned = self._replicator.get(late.client)
@@ -423,7 +431,9 @@ class Handovers(Part):
                 message_ids, end = left, earlier.end_message_id
             else:
                 message_ids = tuple(dict.fromkeys((*left, *message_ids)))
-        handover.redirect = self._used_message_ids.stay_here(owned.record, message_ids, earlier)
+        handover.redirect = self._used_message_ids.stay_here(
+            owned.record, message_ids, earlier, was_called=handover.is_called
+        )
         if handover.redirect is None:
             self._fire(handover, HandoverEvent.UNANSWERED, now_ns)
             return
@@ -454,7 +464,7 @@ class Handovers(Part):
         handover.sendings += 1
         handover.unsent, wait_ns = sending
         # Otherwise `activated` follows in any case.
-        if not self._used_message_ids.skip(handover.client, handover.redirect):
+        if not self._used_message_ids.skip(handover.client, handover.redirect) or not handover.unsent:
             self._send_unsent(handover)
             self._timers.set(handover.client, now_ns + wait_ns)
 

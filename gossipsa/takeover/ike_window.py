@@ -177,12 +177,18 @@ class UsedMessageIds(Part):
             self.catch_up(client, redirect, now_ns=now_ns)
 
     def stay_here(
-        self, record: ClientRecord, message_ids: Sequence[int], earlier: Redirect | None = None
+        self,
+        record: ClientRecord,
+        message_ids: Sequence[int],
+        earlier: Redirect | None = None,
+        *,
+        was_called: bool = False,
     ) -> Redirect | None:
         """Tells a client that its gateway is where it is; None if it has no usable keys.
 
         Args:
             message_ids: which the client may expect, the likeliest first.
+            was_called: another gateway may have it, and its address too.
         """
         local = record.state.ike_sa.local
         try:
@@ -195,6 +201,7 @@ class UsedMessageIds(Part):
                 further_addresses=self._told_addresses.besides(local.address, record),
                 is_at_local=True,
                 earlier=earlier,
+                paths=self._told_addresses.paths_from(local.address) if was_called else None,
             )
         except CallerError as error:
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
@@ -236,6 +243,11 @@ class UsedMessageIds(Part):
             behind.sendings = 0
             self._send(behind, now_ns)
 
+    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """What is sent to a client reaches it, and its answer us, since a moment."""
+        if spis in self._behind:
+            self._send(self._behind[spis], now_ns)
+
     def tick(self, *, now_ns: int) -> None:
         """Whatever is due."""
         for spis in self._timers.pop_due(now_ns, at_most=_DUE_AT_ONCE):
@@ -255,7 +267,8 @@ class UsedMessageIds(Part):
             self._timers.cancel(redirect.spis)
             self._replicator.note_untaken(behind.client, None)
             return
-        for effect in redirect.as_effects(requests):
+        tests = redirect.way_tests()
+        for effect in redirect.as_effects(requests if tests is None else tests):
             self._outbox.do(effect)
         # One that keeps silent is asked again, if seldom, as long as it is ours.
         is_often = behind.sendings < len(self._settings.redirect_retransmit_ns)

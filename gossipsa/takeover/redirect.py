@@ -172,11 +172,9 @@ class Redirect:
         is_over = self.answered_message_id is not None or self.refusal is not None
         if is_over or self._sendings >= len(waits_ns):
             return None
-        if self._paths is not None and not self._paths.is_open(self.local, self.remote):
+        if (tests := self.way_tests()) is not None:
             self._tests += 1
-            if self._tests > len(waits_ns):
-                return None
-            return self._paths.test(self.local, self.remote, self.spis), waits_ns[self._tests - 1]
+            return (tests, waits_ns[self._tests - 1]) if self._tests <= len(waits_ns) else None
         likeliest = self._message_ids[0]
         tried = [likeliest]
         turn = self._sendings - self._sendings_a_message_id
@@ -184,6 +182,12 @@ class Redirect:
             tried = [each for each in self._message_ids if (each - likeliest - turn) % 2] or tried
         self._sendings += 1
         return tuple(map(self._request, tried)), waits_ns[self._sendings - 1]
+
+    def way_tests(self) -> tuple[bytes, ...] | None:
+        """What to send in place of requests while their answers might go elsewhere; None if they do not."""
+        if self._paths is None or self._paths.is_open(self.local, self.remote):
+            return None
+        return self._paths.test(self.local, self.remote, self.spis)
 
     def begin_again(self) -> None:
         """The client may be in reach since a moment: it is told as often as at first."""
