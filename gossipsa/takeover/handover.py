@@ -217,6 +217,13 @@ class Handovers(Part):
         """An owned client may have obeyed a gateway that does not serve it: see `Call`."""
         self._called_away.end(client, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway)
+        owned = self._replicator.get(client)
+        if owned is not None and self._is_heard_anyway(owned):
+            self._called_away.hurry(client)
+
+    def _is_heard_anyway(self, owned: OwnedRecord) -> bool:
+        """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
+        return self._told_addresses.paths_from(owned.record.state.ike_sa.local.address) is not None
 
     def ask(self, client: ClientId, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
@@ -351,11 +358,7 @@ class Handovers(Part):
                 owned is None
                 # We have called it since: it is here, or out of reach.
                 or owned.whereabouts.called_ns > call.ended_ns
-                or (
-                    has_heard(owned, since_ns=call.heard_from_ns)
-                    # At an address that moves it is heard here, whomever it obeyed.
-                    and self._told_addresses.paths_from(owned.record.state.ike_sa.local.address) is None
-                )
+                or (has_heard(owned, since_ns=call.heard_from_ns) and not self._is_heard_anyway(owned))
             ):
                 continue
             if client in self._handovers or owned.whereabouts.contest is not None:

@@ -73,6 +73,7 @@ class CalledAway:
     def __init__(self) -> None:
         self._open: dict[ClientId, Call] = {}
         self._ended: dict[ClientId, Call] = {}
+        self._hurried: dict[ClientId, Call] = {}
 
     def begin(self, client: ClientId, call: Call) -> None:
         """The taker waits for the client's answer."""
@@ -85,6 +86,10 @@ class CalledAway:
         if known is None or (call.was_told and not known.was_told):
             remember(self._ended, client, call)
 
+    def hurry(self, client: ClientId) -> None:
+        """One that was left to us is called back at once."""
+        remember(self._hurried, client, self._ended.pop(client))
+
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It failed, left, or began anew: it will never say how its calls ended."""
         for client, call in tuple(self._open.items()):
@@ -93,6 +98,8 @@ class CalledAway:
 
     def next_deadline_ns(self) -> int | None:
         """When the next client has been silent for long enough to be called back."""
+        if self._hurried:
+            return next(iter(self._hurried.values())).ended_ns
         return next(iter(self._ended.values())).ended_ns + PATIENCE_NS if self._ended else None
 
     def pop_due(self, now_ns: int) -> tuple[ClientId, Call] | None:
@@ -100,8 +107,9 @@ class CalledAway:
         due_ns = self.next_deadline_ns()
         if due_ns is None or now_ns < due_ns:
             return None
-        client = next(iter(self._ended))
-        return client, self._ended.pop(client)
+        calls = self._hurried or self._ended
+        client = next(iter(calls))
+        return client, calls.pop(client)
 
 
 def remember(kept: dict[ClientId, T], client: ClientId, value: T) -> None:
