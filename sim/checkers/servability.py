@@ -63,15 +63,18 @@ def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStat
 
 
 def is_ignored(own: Host, client: Client) -> bool:
-    """True if a gateway's IKE daemon waits for a request that a former gateway has answered, late.
+    """True if a gateway's IKE daemon waits for a request that a former gateway has answered, late;
+    perhaps the rekey of the IKE_SA.
 
     gossipsa tells it what to expect. One that began anew, and was returned no record of the client, cannot:
     the client gives the gateway up in the end, and is better off elsewhere.
     """
     state = client.session.state
     known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
-    if known is None or known.state.ike_sa.spis != state.ike_sa.spis:
+    if known is None:
         return False
+    if known.state.ike_sa.spis != state.ike_sa.spis:
+        return not known.session.knows(state.ike_sa.spis)
     # Its last request may be on its way.
     return known.state.ike_sa.message_id_responder < state.ike_sa.message_id_initiator - 1
 
