@@ -117,6 +117,7 @@ class ServiceAddresses(Part):
         )
         self._partings = Partings(shared)
         self._came: list[IpAddress] = []
+        self._regained: dict[IpAddress, Holder] = {}
         self._has_looked = False
         """True once the driver said what the host has."""
         self._has_ike_daemon = False
@@ -146,6 +147,12 @@ class ServiceAddresses(Part):
         """Addresses that we have got since the last call: their clients are ours to take, at once."""
         came, self._came = tuple(self._came), []
         return came
+
+    def take_regained(self) -> dict[IpAddress, Holder]:
+        """Addresses that we kept against another gateway since the last call. Their clients may have obeyed
+        it, or one before it that died, and drop what we send."""
+        regained, self._regained = self._regained, {}
+        return regained
 
     def next_deadline_ns(self) -> int | None:
         if not self._settings.has_any or self._first_ns is None:
@@ -460,6 +467,7 @@ class ServiceAddresses(Part):
         elif known.state is State.HELD and self._clients.has_any(known.address) and not claim.used:
             # It was taken from us, and our clients have stayed.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
+            self._regained[known.address] = sender
             known.epoch = Epoch.above(claim.epoch.counter, self._me.boot)
             self._news.changed()
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
