@@ -557,6 +557,8 @@ class Clients:
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
+        for address, rival in self.service_addresses.take_regained().items():
+            self._handovers.call_back(self._clients_at(address), rival, now_ns=now_ns)
         for address, replicas in self._adoption.take_released_at().items():
             self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
@@ -646,12 +648,14 @@ class Clients:
 
     def _leave_clients_of(self, address: IpAddress) -> None:
         """They speak to another gateway since a moment, which takes them from their copies."""
-        clients = [
+        self._backlog.begin(self._leave, self._clients_at(address))
+
+    def _clients_at(self, address: IpAddress) -> list[ClientId]:
+        return [
             owned.record.client
             for owned in self._replicator.owned()
             if owned.record.state.ike_sa.local.address == address
         ]
-        self._backlog.begin(self._leave, clients)
 
     def _leave(self, client: ClientId) -> None:
         owned = self._replicator.get(client)
