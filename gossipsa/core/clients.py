@@ -558,7 +558,8 @@ class Clients:
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
         for address, rival in self.service_addresses.take_regained().items():
-            self._handovers.call_back(self._clients_at(address), rival, now_ns=now_ns)
+            for client in self._clients_at(address):
+                self._handovers.left_to_us(client, rival, now_ns=now_ns)
         for address, replicas in self._adoption.take_released_at().items():
             self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)

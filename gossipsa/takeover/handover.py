@@ -29,7 +29,7 @@ Such a client is out of step with the target until it gives its IKE_SA up; the l
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -219,12 +219,6 @@ class Handovers(Part):
         self._conflicts.rival_yielded(client, by.gateway)
         owned = self._replicator.get(client)
         if owned is not None and self._is_heard_anyway(owned):
-            self._called_away.hurry(client)
-
-    def call_back(self, clients: Iterable[ClientId], rival: Holder, *, now_ns: int) -> None:
-        """Another gateway had the address of these clients too."""
-        for client in clients:
-            self._called_away.end(client, Call(rival, 0, ended_ns=now_ns))
             self._called_away.hurry(client)
 
     def _is_heard_anyway(self, owned: OwnedRecord) -> bool:
