@@ -23,6 +23,7 @@ from gossipsa.ikev2.registry import ExchangeType
 from sim.client import Client
 from sim.cluster import IKE_PORT, Cluster
 from sim.host import Host
+from sim.ike_daemon import DaemonSession
 from sim.network import Traffic
 from sim.observations import ClientMoved
 from sim.process import Process
@@ -99,6 +100,10 @@ class ServiceHost(Host):
         if self.is_here(source.address):
             self._lan.note_question(self.name, data)
             super().send_ike_message(source, destination, data)
+
+    def client_dismissed(self, daemon_session: DaemonSession) -> None:
+        if not self._lan.has_left_unnoticed(daemon_session.name, self):
+            super().client_dismissed(daemon_session)
 
     def _change(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -195,6 +200,18 @@ class ServiceCluster(Cluster):
 
         change(0)
 
+    def has_left_unnoticed(self, client: str, host: Host) -> bool:
+        """True if a client obeyed another gateway last, and the host could do nothing about it: that one is
+        out of its sight, or it has no record. Its IKE daemon may ask under a message ID that is used up."""
+        other = self.hosts[self._served_by[client]]
+        if other is host:
+            return False
+        known = self.holders()[client].get(host.name)
+        if known is None or known.role != "owner" or host.process is None or other not in self.running():
+            return True
+        members = host.process.status().members
+        return not any(member.name == other.name and member.state == "alive" for member in members)
+
     def _leads_to(self, node: str, address: IpAddress) -> ServiceHost | None:
         known = self._led_to.get((node, address))
         if known is not None and known.is_up and address in known.has:
@@ -231,7 +248,11 @@ class ServiceCluster(Cluster):
 
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
-        return address not in SERVICE_NETWORK or address in self.hosts[host.name].has
+        if address not in SERVICE_NETWORK:
+            return True
+        # An IKE daemon may have it from before it obeyed another gateway: without a record nobody can call it.
+        is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
+        return address in self.hosts[host.name].has and is_known
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         self._served_by[name] = gateway.name
