@@ -19,7 +19,9 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         has_ike_sa = _share_ike_sa(own, client)
         is_known = has_ike_sa or any(_is_in_step(client, record) for record in holders.values())
         is_able = is_known and _share_sas(own, client) and (has_ike_sa or _is_heard(own, client))
-        return [own.name] if is_able and cluster.reaches(own, client) else []
+        return (
+            [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
+        )
     if own.name in holders and holders[own.name].role == "owner" and client.session.is_stuck:
         # A gateway without numbers for it needs a rekey, which the client puts off until its own request,
         # that the dead gateway did not answer, comes again: charon waits ever longer.
