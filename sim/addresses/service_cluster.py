@@ -250,7 +250,7 @@ class ServiceCluster(Cluster):
         address = client.gateway
         if address not in SERVICE_NETWORK:
             return True
-        # An IKE daemon may have it from before it obeyed another gateway: without a record nobody can call it.
+        # An IKE daemon may have it from before it obeyed another gateway: only a record lets it be called.
         is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
         return address in self.hosts[host.name].has and is_known
 
