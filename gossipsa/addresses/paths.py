@@ -5,7 +5,8 @@ gateway that held it before, whose IKE daemon gives an IKE_SA up for an answer t
 asked. So nothing authentic is sent before the way was tried: with an IKE_SA_INIT that the client can only
 refuse, from the address and the port that it speaks to. Its refusal, or whatever else it sends there, opens
 the way, for a moment: routing may change its mind. Some clients refuse nothing: of those that are waited for,
-the host tells any packet, ESP and keepalives too.
+the host tells any packet, ESP and keepalives too. One that sends nothing there, as after a redirect, is called
+all the same while no gateway is out of sight that could have the address.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ from gossipsa.ipsec.security_association import IkeSpis
 _MS = 1_000_000
 OPEN_NS = 1_000 * _MS
 """How long one answer holds."""
+_UNANSWERED_NS = 1_000 * _MS
+"""A gateway that could take the address without our knowing is missed within that time."""
 _APART_NS = 20 * _MS
 """Many clients may share an endpoint: one of them is enough."""
 _WAYS_MAX = 65_536
@@ -38,13 +41,15 @@ Way = tuple[Endpoint, Endpoint]
 
 
 class _Test:
-    __slots__ = ("awaited_ns", "request", "sent_ns", "spi", "waiting")
+    __slots__ = ("awaited_ns", "first_ns", "request", "sent_ns", "spi", "waiting")
 
     def __init__(self, entropy: Callable[[int], bytes]) -> None:
         self.spi = entropy(IKE_SPI_BYTES)
         self.request = encode_liveness_probe(
             spi_i=self.spi, key_exchange=entropy(KEY_EXCHANGE_BYTES), nonce=entropy(NONCE_BYTES_MIN)
         )
+        self.first_ns: int | None = None
+        """When it was sent first, since the address is here."""
         self.sent_ns: int | None = None
         self.awaited_ns: int | None = None
         """Since then any packet of the client is worth hearing; None if none is."""
@@ -57,11 +62,19 @@ class Paths:
 
     Args:
         is_here: True for an address that the host has.
+        is_nowhere_else: True if all gateways that could have an address are in sight.
         entropy: returns that many unpredictable bytes.
     """
 
-    def __init__(self, *, is_here: Callable[[IpAddress], bool], entropy: Callable[[int], bytes]) -> None:
+    def __init__(
+        self,
+        *,
+        is_here: Callable[[IpAddress], bool],
+        is_nowhere_else: Callable[[IpAddress], bool],
+        entropy: Callable[[int], bytes],
+    ) -> None:
         self._is_here = is_here
+        self._is_nowhere_else = is_nowhere_else
         self._entropy = entropy
         self._tests: dict[Way, _Test] = {}
         self._opened_ns: dict[Way, int] = {}
@@ -76,9 +89,15 @@ class Paths:
         self._now_ns = now_ns
 
     def is_open(self, local: Endpoint, remote: Endpoint) -> bool:
-        """True if the client was heard there a moment ago."""
-        opened_ns = self._opened_ns.get((local, remote))
-        return opened_ns is not None and self._now_ns - opened_ns < OPEN_NS and self._is_here(local.address)
+        """True if the client was heard there a moment ago, or its answer can go to no other gateway."""
+        if not self._is_here(local.address):
+            return False
+        opened_ns, test = self._opened_ns.get((local, remote)), self._tests.get((local, remote))
+        if opened_ns is not None and self._now_ns - opened_ns < OPEN_NS:
+            return True
+        if test is None or test.first_ns is None or self._now_ns - test.first_ns < _UNANSWERED_NS:
+            return False
+        return self._is_nowhere_else(local.address)
 
     def test(self, local: Endpoint, remote: Endpoint, spis: IkeSpis) -> tuple[bytes, ...]:
         """What to send, if anything, to find out; the client with this IKE_SA waits for it."""
@@ -93,6 +112,8 @@ class Paths:
         if is_tried or not self._is_here(local.address):
             return ()
         test.sent_ns = self._now_ns
+        if test.first_ns is None:
+            test.first_ns = self._now_ns
         self._await(local.address, test)
         return (test.request,)
 
@@ -138,7 +159,7 @@ class Paths:
         """
         for (local, _), test in self._tests.items():
             if local.address == address:
-                test.sent_ns = None
+                test.first_ns = test.sent_ns = None
                 self._await(address, test)
                 self._callable.update(test.waiting)
 
@@ -159,7 +180,7 @@ class Paths:
         """Called about each second: clients that were given up are listened for no longer."""
         for (local, _), test in self._tests.items():
             if test.awaited_ns is not None and self._now_ns - test.awaited_ns >= _LISTEN_NS:
-                test.awaited_ns = None
+                test.first_ns = test.awaited_ns = None
                 self._to_tell[local.address] = None
 
     def next_deadline_ns(self) -> int | None:

@@ -38,7 +38,9 @@ class AddressPlaces(Part):
         self._turns = turns
         self._can_take = can_take
         self._now_ns = 0
-        self.paths = Paths(is_here=self._is_here_alone, entropy=entropy)
+        self.paths = Paths(
+            is_here=self._is_here_alone, is_nowhere_else=self._are_all_in_sight, entropy=entropy
+        )
 
     def advance(self, now_ns: int) -> None:
         """What time it is."""
@@ -60,6 +62,10 @@ class AddressPlaces(Part):
             self._peers.is_live(name) or self._now_ns - known.heard_ns[name] < _CONTESTED_NS
             for name in known.claims
         )
+
+    def _are_all_in_sight(self, address: IpAddress) -> bool:
+        """True if whoever has it too would have said so."""
+        return all(map(self._peers.is_alive, self._takers.able(address)))
 
     def is_served_here(self, address: IpAddress) -> bool:
         """True if its clients are ours to take: it is here, or will be in a moment."""

@@ -21,7 +21,12 @@ class Taker:
 
     def __init__(self):
         self.has_address = False
-        self.paths = Paths(is_here=lambda _: self.has_address, entropy=Random(1).randbytes)
+        self.sees_all = False
+        self.paths = Paths(
+            is_here=lambda _: self.has_address,
+            is_nowhere_else=lambda _: self.sees_all,
+            entropy=Random(1).randbytes,
+        )
         state = make_client_state(Random(2), message_id_initiator=3)
         self.client = state.ike_sa.remote
         self.spis = state.ike_sa.spis
@@ -134,3 +139,16 @@ def test_a_client_that_was_tried_in_vain_before_the_address_came_is_heard(taker)
     taker.paths.take_callable()
     taker.paths.hear_packet(source=taker.client, destination=SERVICE)
     assert taker.paths.take_callable() == (taker.spis,)
+
+
+def test_client_that_sends_nothing_here_is_called_only_while_all_gateways_are_in_sight(taker):
+    taker.has_address = True
+    taker.send()
+    taker.sees_all = True
+    assert not taker.paths.is_open(SERVICE, taker.client), "one may have gone unnoticed"
+    taker.paths.advance(2 * S)
+    taker.sees_all = False
+    assert not taker.paths.is_open(SERVICE, taker.client)
+    taker.sees_all = True
+    headers, _ = taker.send()
+    assert [header.message_id for header in headers] == [3]
