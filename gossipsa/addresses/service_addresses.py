@@ -318,6 +318,11 @@ class ServiceAddresses(Part):
         if event is Event.DUE and known.doubted is None:
             # It was passed to us, and refused by our host: whoever passed it on sees to it, and then all do.
             event = Event.WELL
+        elif event is Event.DUE and known.holder is None and known.doubted != self._me.gateway:
+            # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
+            event = Event.WELL
+            known.left_ns = now_ns - _PASSING_NS
+            known.heirs = tuple(dict.fromkeys((*known.heirs, self._me.gateway)))
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:

@@ -280,6 +280,15 @@ def test_the_network_is_told_again_until_that_succeeds(lan):
     assert lan.neighbours[alone.home] is alone
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_an_address_that_its_home_cannot_take_goes_to_another_gateway(seed):
+    lan = Lan(3, seed=seed)
+    home = lan.hosts["g0"]
+    home.refuses = True
+    lan.run(8 * S)
+    assert len(lan.holders(home.home)) == 1
+
+
 def test_an_address_that_was_refused_and_whose_former_holder_died_goes_on():
     """The host refused what was passed to it, and nobody else is left."""
     lan = Lan(2, seed=1)
