@@ -152,7 +152,8 @@ class Succession(Part):
 
     def hear_question(self, sender: Holder, question: AskForAddress, now_ns: int) -> None:
         known = self._known.meet(question.address)
-        is_higher = question.epoch > known.highest
+        # A witness may have told us of this very epoch before its question came.
+        is_higher = question.epoch >= known.highest
         is_ours = known.state in OURS or known.state is State.LEAVING
         if is_ours or not is_higher or question.epoch.boot != sender.boot:
             self._reply(sender.gateway, known, question.epoch, AddressVerdict.OUTBID)
