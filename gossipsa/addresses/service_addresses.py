@@ -149,8 +149,8 @@ class ServiceAddresses(Part):
         return came
 
     def take_regained(self) -> dict[IpAddress, Holder]:
-        """Addresses that we kept against another gateway since the last call. Their clients may have obeyed
-        it, or one before it that died, and drop what we send."""
+        """Addresses that another gateway had, and that are ours since the last call. Clients that we own
+        there may have obeyed it, or one before it that died, and drop what we send."""
         regained, self._regained = self._regained, {}
         return regained
 
@@ -372,6 +372,9 @@ class ServiceAddresses(Part):
             known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
+        loser = self._peers.holder(name) if (name := former or known.passed_to) is not None else None
+        if loser is not None:
+            self._regained[known.address] = loser
         self._succession.forget(known)
         self._news.changed()
         self.paths.address_came(known.address)
