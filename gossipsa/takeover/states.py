@@ -36,7 +36,7 @@ from itertools import count
 
 import msgspec
 
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from gossipsa.replication.record import ClientRecord
@@ -258,6 +258,8 @@ class Attempt(msgspec.Struct, eq=False):
     """True for a planned move."""
     released: bool = False
     """True if the owner lives, and has nothing of the client."""
+    with_address: IpAddress | None = None
+    """Its service address, if it was claimed because that is here, or was about to be."""
     asked: dict[GatewayName, None] = msgspec.field(default_factory=dict)
     """Holders that have yet to answer our claim."""
     rival: GatewayName | None = None

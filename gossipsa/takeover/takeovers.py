@@ -314,6 +314,8 @@ class Takeovers(Part):
         if self._is_unfit(attempt.client):
             self.fire(attempt, Event.UNFIT, now_ns=now_ns)
             return
+        address = record.state.ike_sa.local.address
+        attempt.with_address = address if self._told_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
         attempt.asked = self._whom_to_ask(attempt, record)
         if not attempt.asked:
@@ -400,7 +402,9 @@ class Takeovers(Part):
     def _send_redirect(self, attempt: Attempt, now_ns: int) -> None:
         redirect = attempt.redirect
         assert redirect is not None
-        sending = redirect.next_sending()
+        # The gateway that has got its address in our place waits for us.
+        is_astray = attempt.with_address and not self._told_addresses.is_address_here(attempt.with_address)
+        sending = None if is_astray else redirect.next_sending()
         # A client that has a living owner is not kept in doubt for long.
         is_enough = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
         if sending is None or is_enough:
