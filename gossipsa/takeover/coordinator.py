@@ -419,9 +419,12 @@ class Coordinator(Part):
         record = self._store.get(attempt.client)
         if record is not None and is_recent_request(header, data, record.state.ike_sa):
             attempt.remote = source
+            is_elsewhere = redirect is not None and redirect.remote != source
             if redirect is not None:
                 redirect.remote = source
             self.takeovers.fire(attempt, Event.CLIENT_SPOKE, now_ns=now_ns)
+            if is_elsewhere and attempt.with_address is not None:
+                self.takeovers.call_now(record.state.ike_sa.spis, now_ns=now_ns)
 
 
 class ClaimsOfOthers(Part):
