@@ -5,8 +5,8 @@ gateway that held it before, whose IKE daemon gives an IKE_SA up for an answer t
 asked. So nothing authentic is sent before the way was tried: with an IKE_SA_INIT that the client can only
 refuse, from the address and the port that it speaks to. Its refusal, or whatever else it sends there, opens
 the way, for a moment: routing may change its mind. Some clients refuse nothing: of those that are waited for,
-the host tells any packet, ESP and keepalives too. One that sends nothing there, as after a redirect, is called
-all the same while no gateway is out of sight that could have the address.
+the host tells any packet, ESP and keepalives too. One that sends nothing there, as after a redirect, is
+called all the same while no gateway is out of sight that could have the address.
 """
 
 from __future__ import annotations
