@@ -23,8 +23,10 @@ class ServiceAddress:
         "heirs",
         "is_dead",
         "is_pinned",
+        "keepers",
         "left_ns",
         "liveness",
+        "lost_ns",
         "passed_to",
         "promised",
         "questions",
@@ -34,6 +36,7 @@ class ServiceAddress:
         "since_ns",
         "state",
         "turn_ns",
+        "was_left_here",
     )
 
     def __init__(self, address: IpAddress) -> None:
@@ -68,6 +71,12 @@ class ServiceAddress:
         self.reason = Reason.HOME
         self.since_ns = 0
         """When we got it."""
+        self.was_left_here = False
+        """True if an earlier boot of ours held it to its end."""
+        self.lost_ns = 0
+        """When we last released clients of it."""
+        self.keepers: tuple[GatewayName, ...] = ()
+        """Who has their copies."""
         self.is_pinned = False
         self.returns = 0
         """How often we gave it back to its home."""

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from gossipsa.addresses.messages import AddressClaim, AddressNetwork, TellAddresses
+from gossipsa.addresses.address import NO_EPOCH, ServiceAddress
+from gossipsa.addresses.messages import AddressClaim, AddressNetwork, Reason, TellAddresses
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.served_clients import Copies
+from gossipsa.addresses.states import State
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.takeover.adoption import SETTLING_NS
 
 _S = 1_000_000_000
 
@@ -40,11 +43,17 @@ class AddressNews(Part):
             self.changed()
 
     def place_copies(self) -> None:
-        """The clients of an address have their copies where it would go, and all in the same order."""
+        """The clients of an address have their copies where it would go, and all in the same order;
+        or where it has gone from here."""
         places: dict[IpAddress, tuple[Holder, ...]] = {}
-        for known in self._known.held():
-            holders = (self._peers.holder(name) for name in self._takers.order(known.address))
-            places[known.address] = tuple(holder for holder in holders if holder is not None)
+        for known in self._known:
+            if known.state is State.HELD:
+                names = self._takers.order(known.address)
+            elif known.epoch != NO_EPOCH and (name := known.holder or known.passed_to) is not None:
+                names = (name,)
+            else:
+                continue
+            places[known.address] = tuple(holder for holder in map(self._peers.holder, names) if holder)
         self._copies.place_together(places)
 
     def send(self, *, now_ns: int) -> None:
@@ -71,7 +80,7 @@ class AddressNews(Part):
                     held_s=(now_ns - known.since_ns) // _S,
                     takers=self._takers.tell(known.address),
                     pinned=known.is_pinned,
-                    used=self._clients.has_any(known.address),
+                    used=_may_have_clients(known, now_ns) or self._clients.has_any(known.address),
                 )
                 for known in self._known.held()
             ),
@@ -81,3 +90,8 @@ class AddressNews(Part):
                 for network in self._settings.takes
             ),
         )
+
+
+def _may_have_clients(known: ServiceAddress, now_ns: int) -> bool:
+    """True while those that an earlier boot served there are yet to be found."""
+    return known.reason is Reason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS

@@ -31,6 +31,7 @@ from gossipsa.addresses.messages import (
 )
 from gossipsa.addresses.news import AddressNews
 from gossipsa.addresses.part import Part, Shared
+from gossipsa.addresses.partings import Partings
 from gossipsa.addresses.places import AddressPlaces
 from gossipsa.addresses.planned import PlannedPasses
 from gossipsa.addresses.served_clients import Copies, ServedClients
@@ -53,6 +54,7 @@ from gossipsa.core.outbox import Outbox
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+from gossipsa.takeover.adoption import SETTLING_NS
 from gossipsa.takeover.peers import Peers
 
 _MS = 1_000_000
@@ -67,6 +69,7 @@ _PASSING_NS = 5 * _S
 _FAILED_NS = 30 * _S
 """After a refusal of our own host."""
 _LEAVE_AGAIN_NS = 1 * _S
+_TELL_AGAIN_NS = 5 * _S
 
 
 class ServiceAddresses(Part):
@@ -107,15 +110,19 @@ class ServiceAddresses(Part):
         self._succession = Succession(
             shared,
             news=self._news,
+            turns=self._turns,
             timers=self._timers,
             can_take=self._can_take,
             fire=self._fire,
         )
-        self._left: list[IpAddress] = []
+        self._partings = Partings(shared)
         self._came: list[IpAddress] = []
+        self._regained: dict[IpAddress, Holder] = {}
         self._has_looked = False
         """True once the driver said what the host has."""
         self._has_ike_daemon = False
+        self._settled_ns = 0
+        """Until then it may have clients of which we do not know."""
         self._is_draining = False
         self._first_ns: int | None = None
         self._came_ns = 0
@@ -134,13 +141,18 @@ class ServiceAddresses(Part):
 
     def take_left(self) -> tuple[IpAddress, ...]:
         """Addresses that we have given up since the last call: their clients speak to another gateway."""
-        left, self._left = tuple(self._left), []
-        return left
+        return self._partings.take_due(now_ns=self._now_ns)
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses that we have got since the last call: their clients are ours to take, at once."""
         came, self._came = tuple(self._came), []
         return came
+
+    def take_regained(self) -> dict[IpAddress, Holder]:
+        """Addresses that another gateway had, and that are ours since the last call. Clients that we own
+        there may have obeyed it, or one before it that died, and drop what we send."""
+        regained, self._regained = self._regained, {}
+        return regained
 
     def next_deadline_ns(self) -> int | None:
         if not self._settings.has_any or self._first_ns is None:
@@ -149,6 +161,7 @@ class ServiceAddresses(Part):
             self._review_ns,
             self._timers.next_deadline_ns(),
             self.paths.next_deadline_ns(),
+            self._partings.next_deadline_ns(),
             self._succession.next_deadline_ns(now_ns=self._now_ns),
         )
 
@@ -159,9 +172,21 @@ class ServiceAddresses(Part):
         self._now_ns = now_ns
         self.places.advance(now_ns)
 
-    def ike_daemon_is(self, *, there: bool) -> None:
-        """Without one we take no address. Those that are here stay: the kernel forwards."""
+    def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
+        """Without one we take no address. Those that are here stay: the kernel forwards.
+
+        Args:
+            has_clients: perhaps some of which there is no record yet.
+        """
         self._has_ike_daemon = there
+        self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
+
+    def clients_released(self, address: IpAddress, replicas: tuple[Holder, ...], *, now_ns: int) -> None:
+        """Nothing here serves them, and replicas are to take them: that takes their address."""
+        known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
+        if known is not None and now_ns >= self._settled_ns:
+            known.lost_ns, known.keepers = now_ns, tuple(holder.gateway for holder in replicas)
+            self._review_ns = now_ns
 
     def drain(self, *, draining: bool) -> None:
         """Takes no address while that lasts. Those that are here go to their first takers (`_review`)."""
@@ -170,10 +195,10 @@ class ServiceAddresses(Part):
     def handle(self, event: AddressInput, *, now_ns: int) -> None:
         """What the driver did."""
         match event:
-            case AddressesThere(addresses=addresses):
+            case AddressesThere(addresses=addresses, counters=counters):
                 self._has_looked = True
-                for address in addresses:
-                    self._fire(self._known.meet(address), Event.FOUND, now_ns)
+                for address, counter in zip(addresses, counters, strict=True):
+                    self._found(self._known.meet(address), counter, now_ns)
             case AddressTaken(address=address):
                 self._fire(self._known.meet(address), Event.TAKEN, now_ns)
             case AddressLeft(address=address):
@@ -256,6 +281,13 @@ class ServiceAddresses(Part):
             self._outbox.do(ListenForClients(address=address, sources=sources))
         self._news.send(now_ns=now_ns)
 
+    def _found(self, known: ServiceAddress, counter: int, now_ns: int) -> None:
+        """It keeps its rank: whoever lost it to an earlier boot must not win it back by our start."""
+        known.reason = Reason.FOUND
+        known.epoch = Epoch(max(counter, 1), self._me.boot)
+        known.was_left_here = counter > 0
+        self._fire(known, Event.FOUND, now_ns)
+
     def _carry_out(self, request: AddressRequested, now_ns: int) -> None:
         """What an operator wants of an address that is here."""
         known = self._known.get(request.address)
@@ -286,6 +318,11 @@ class ServiceAddresses(Part):
         if event is Event.DUE and known.doubted is None:
             # It was passed to us, and refused by our host: whoever passed it on sees to it, and then all do.
             event = Event.WELL
+        elif event is Event.DUE and known.holder is None and known.doubted != self._me.gateway:
+            # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
+            event = Event.WELL
+            known.left_ns = now_ns - _PASSING_NS
+            known.heirs = tuple(dict.fromkeys((*known.heirs, self._me.gateway)))
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -320,6 +357,8 @@ class ServiceAddresses(Part):
             case State.ASKED:
                 # Takers that do not answer are not awaited: they may have died too.
                 self._fire(known, Event.GRANTED, now_ns)
+            case State.HELD:
+                self._tell_neighbours_again(known)
             case State.LEAVING:
                 self._outbox.do(LeaveAddress(address=known.address))
             case State.YIELDED:
@@ -328,11 +367,14 @@ class ServiceAddresses(Part):
     def _hold(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
         known.since_ns = now_ns
         known.left_ns = None
-        if event is Event.FOUND:
-            known.reason = Reason.FOUND
-            known.epoch = Epoch(1, self._me.boot)
+        if known.reason in (Reason.TAKEN, Reason.PASSED):
+            # Its clients come with it.
+            known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
+        loser = self._peers.holder(name) if (name := former or known.passed_to) is not None else None
+        if loser is not None:
+            self._regained[known.address] = loser
         self._succession.forget(known)
         self._news.changed()
         self.paths.address_came(known.address)
@@ -343,7 +385,7 @@ class ServiceAddresses(Part):
         if event is Event.FAILED:
             wait_ns = _FAILED_NS
         elif event is Event.LEFT:
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
             if known.passed_to is None:
                 # Who holds it has said so, and may never have heard that we had it.
@@ -363,10 +405,13 @@ class ServiceAddresses(Part):
         self._outbox.report("address-failed", detail=f"{known.address}: {reason}")
         if known.state is State.LEAVING:
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
+        elif known.state is State.HELD:
+            # It may lead to a gateway that has it no more.
+            self._timers.set(known.address, now_ns + _TELL_AGAIN_NS)
         elif known.state is State.TAKING:
             for name in self._succession.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
             self._fire(known, Event.FAILED, now_ns)
 
     # Who holds what
@@ -390,6 +435,7 @@ class ServiceAddresses(Part):
         del known.heard_ns[name]
         if known.state is State.HELD:
             self._tell_neighbours_again(known)
+            self.paths.address_came(known.address)
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
@@ -411,7 +457,7 @@ class ServiceAddresses(Part):
         known.left_ns = None
         if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
             # Clients that we found here before we heard of that speak to it.
-            self._left.append(known.address)
+            self._partings.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
             # An earlier boot of its own had a higher one: others go by that.
             self._outbox.send(
@@ -429,6 +475,7 @@ class ServiceAddresses(Part):
         elif known.state is State.HELD and self._clients.has_any(known.address) and not claim.used:
             # It was taken from us, and our clients have stayed.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
+            self._regained[known.address] = sender
             known.epoch = Epoch.above(claim.epoch.counter, self._me.boot)
             self._news.changed()
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
@@ -496,13 +543,15 @@ class ServiceAddresses(Part):
         return now_ns >= known.left_ns + _PASSING_NS + self._turns.wait_ns(known)
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
-        """An address leaves a gateway that is being emptied, and goes home if it is to, with its clients."""
+        """An address follows clients that were lost here, leaves a gateway that is being emptied, and goes
+        home if it is to."""
         if known.is_pinned:
             return
-        if self._is_draining:
+        to = self._planned.keeper(known, now_ns)
+        if to is None and self._is_draining:
             # The kernel forwards, and an address moves everybody: without an IKE daemon it stays.
             to = self._planned.heir(known) if self._has_ike_daemon else None
-        else:
+        elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None
         if to is not None:

@@ -330,7 +330,7 @@ class Clients:
             case inputs.IkeDaemonStarted(resumed=resumed):
                 self._has_ike_daemon = True
                 self._coordinator.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
-                self.service_addresses.ike_daemon_is(there=True)
+                self.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
                 self._kept_addresses.ike_daemon_started(
                     address
                     for owned in self._replicator.owned()
@@ -556,11 +556,18 @@ class Clients:
         self._handovers.finish(now_ns=now_ns)
         for spis in self.service_addresses.paths.take_callable():
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
+            self._handovers.call_now(spis, now_ns=now_ns)
+            self._used_message_ids.call_now(spis, now_ns=now_ns)
         for address in self.service_addresses.take_came():
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
+        for address, rival in self.service_addresses.take_regained().items():
+            for client in self._clients_at(address):
+                self._handovers.left_to_us(client, rival, now_ns=now_ns)
+        for address, replicas in self._adoption.take_released_at().items():
+            self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
         self._coordinator.finish(now_ns=now_ns)
         self._connections.keep_own(now_ns=now_ns)
@@ -649,12 +656,14 @@ class Clients:
 
     def _leave_clients_of(self, address: IpAddress) -> None:
         """They speak to another gateway since a moment, which takes them from their copies."""
-        clients = [
+        self._backlog.begin(self._leave, self._clients_at(address))
+
+    def _clients_at(self, address: IpAddress) -> list[ClientId]:
+        return [
             owned.record.client
             for owned in self._replicator.owned()
             if owned.record.state.ike_sa.local.address == address
         ]
-        self._backlog.begin(self._leave, clients)
 
     def _leave(self, client: ClientId) -> None:
         owned = self._replicator.get(client)

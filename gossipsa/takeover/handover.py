@@ -35,6 +35,7 @@ import msgspec
 
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.replication.messages import in_parts
 from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.takeover.conflict import Conflicts, has_heard
@@ -216,6 +217,13 @@ class Handovers(Part):
         """An owned client may have obeyed a gateway that does not serve it: see `Call`."""
         self._called_away.end(client, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
+        owned = self._replicator.get(client)
+        if owned is not None and self._is_heard_anyway(owned):
+            self._called_away.hurry(client)
+
+    def _is_heard_anyway(self, owned: OwnedRecord) -> bool:
+        """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
+        return self._told_addresses.paths_from(owned.record.state.ike_sa.local.address) is not None
 
     def ask(self, client: ClientId, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
@@ -277,6 +285,13 @@ class Handovers(Part):
         handover = self._handovers.get(client)
         if handover is not None and handover.redirect is not None and handover.redirect.hear(data):
             self._fire(handover, HandoverEvent.ANSWERED, now_ns)
+
+    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """What is sent to a client reaches it, and its answer us, since a moment."""
+        client = self._replicator.index.with_ike_sa(spis)
+        handover = self._handovers.get(client) if client is not None else None
+        if handover is not None and handover.state is HandoverState.RECALLING and not handover.unsent:
+            self._send_redirect(handover, now_ns)
 
     def answered_late(self, late: Behind, *, now_ns: int) -> None:
         """A client that was called back in vain has heard it after all."""
@@ -343,11 +358,7 @@ class Handovers(Part):
                 owned is None
                 # We have called it since: it is here, or out of reach.
                 or owned.whereabouts.called_ns > call.ended_ns
-                or (
-                    has_heard(owned, since_ns=call.heard_from_ns)
-                    # At an address that moves it is heard here, whomever it obeyed.
-                    and self._told_addresses.paths_from(owned.record.state.ike_sa.local.address) is None
-                )
+                or (has_heard(owned, since_ns=call.heard_from_ns) and not self._is_heard_anyway(owned))
             ):
                 continue
             if client in self._handovers or owned.whereabouts.contest is not None:
@@ -426,7 +437,9 @@ class Handovers(Part):
                 message_ids, end = left, earlier.end_message_id
             else:
                 message_ids = tuple(dict.fromkeys((*left, *message_ids)))
-        handover.redirect = self._used_message_ids.stay_here(owned.record, message_ids, earlier)
+        handover.redirect = self._used_message_ids.stay_here(
+            owned.record, message_ids, earlier, was_called=handover.is_called
+        )
         if handover.redirect is None:
             self._fire(handover, HandoverEvent.UNANSWERED, now_ns)
             return
@@ -457,7 +470,7 @@ class Handovers(Part):
         handover.sendings += 1
         handover.unsent, wait_ns = sending
         # Otherwise `activated` follows in any case.
-        if not self._used_message_ids.skip(handover.client, handover.redirect):
+        if not self._used_message_ids.skip(handover.client, handover.redirect) or not handover.unsent:
             self._send_unsent(handover)
             self._timers.set(handover.client, now_ns + wait_ns)
 

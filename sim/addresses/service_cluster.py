@@ -23,6 +23,7 @@ from gossipsa.ikev2.registry import ExchangeType
 from sim.client import Client
 from sim.cluster import IKE_PORT, Cluster
 from sim.host import Host
+from sim.ike_daemon import DaemonSession
 from sim.network import Traffic
 from sim.observations import ClientMoved
 from sim.process import Process
@@ -40,14 +41,14 @@ class ServiceHost(Host):
 
     Attributes:
         home: belongs to it.
-        has: the service addresses on its interface.
+        has: the service addresses on its interface, and the counters of their epochs.
         denies: it can take none now.
     """
 
     def __init__(self, name: str, *, world: ServiceCluster, **parts: Any) -> None:
         super().__init__(name, world=world, **parts)
         self.home: IpAddress = self.ike_address + _FROM_OWN_TO_SERVICE
-        self.has: dict[IpAddress, None] = {}
+        self.has: dict[IpAddress, int] = {}
         self.denies = False
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
@@ -65,7 +66,7 @@ class ServiceHost(Host):
         """As `gossipsa addresses boot` has it: its own address is taken if nobody answers there."""
         holder = self._lan.gateway_at(self.home, self)
         if holder is None or not self._lan.network.passes(self.name, holder.name, Traffic.IKE):
-            self._take(self.home)
+            self._take(self.home, 0)
         super().power_on()
 
     def power_off(self) -> None:
@@ -79,7 +80,7 @@ class ServiceHost(Host):
         if self.process is not None and self.process is not before:
             self._wanted.clear()
             self._awaited.clear()
-            self.process.feed(AddressesThere(addresses=tuple(self.has)))
+            self.process.feed(AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values())))
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -100,6 +101,10 @@ class ServiceHost(Host):
             self._lan.note_question(self.name, data)
             super().send_ike_message(source, destination, data)
 
+    def client_dismissed(self, daemon_session: DaemonSession) -> None:
+        if not self._lan.has_left_unnoticed(daemon_session.name, self):
+            super().client_dismissed(daemon_session)
+
     def _change(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
         if not process.is_running:
@@ -112,13 +117,13 @@ class ServiceHost(Host):
         elif self.denies:
             process.feed(AddressFailed(address=address, reason="the host denies it"))
         else:
-            self._take(address)
+            self._take(address, effect.epoch.counter)
             for after_s in Lan.announced_after_s:
                 self.clock.after(int(after_s * SECOND_NS), partial(self._announce, effect, process))
             process.feed(AddressTaken(address=address))
 
-    def _take(self, address: IpAddress) -> None:
-        self.has[address] = None
+    def _take(self, address: IpAddress, counter: int) -> None:
+        self.has[address] = counter
         self._lan.announce(address, self)
 
     def _announce(self, effect: AddressEffect, process: Process) -> None:
@@ -157,6 +162,7 @@ class ServiceCluster(Cluster):
         """By client: the gateway that it answered last."""
         self._askers: dict[tuple[bytes, int], set[str]] = {}
         """By IKE_SA and message ID: the gateways that asked a client something."""
+        self._answered: set[tuple[bytes, int]] = set()
         super().__init__(*arguments, **named)
 
     # Where addresses are.
@@ -194,6 +200,18 @@ class ServiceCluster(Cluster):
 
         change(0)
 
+    def has_left_unnoticed(self, client: str, host: Host) -> bool:
+        """True if a client obeyed another gateway last, and the host could do nothing about it: that one is
+        out of its sight, or it has no record. Its IKE daemon may ask under a message ID that is used up."""
+        other = self.hosts[self._served_by[client]]
+        if other is host:
+            return False
+        known = self.holders()[client].get(host.name)
+        if known is None or known.role != "owner" or host.process is None or other not in self.running():
+            return True
+        members = host.process.status().members
+        return not any(member.name == other.name and member.state == "alive" for member in members)
+
     def _leads_to(self, node: str, address: IpAddress) -> ServiceHost | None:
         known = self._led_to.get((node, address))
         if known is not None and known.is_up and address in known.has:
@@ -230,7 +248,11 @@ class ServiceCluster(Cluster):
 
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
-        return address not in SERVICE_NETWORK or address in self.hosts[host.name].has
+        if address not in SERVICE_NETWORK:
+            return True
+        # An IKE daemon may have it from before it obeyed another gateway: only a record lets it be called.
+        is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
+        return address in self.hosts[host.name].has and is_known
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         self._served_by[name] = gateway.name
@@ -245,7 +267,8 @@ class ServiceCluster(Cluster):
         """Whose call a client answers, at an address that is there, that gateway has it."""
         before = self._served_by[client.name]
         is_heard = host.is_up and self.hosts[host.name].is_here(destination.address)
-        if host.name != before and is_heard and self._has_asked(host, data):
+        is_asked = is_heard and self._is_first_answer(host, data)
+        if is_asked and host.name != before and destination.address in SERVICE_NETWORK:
             self._came_to(client, host)
         super().hear_client(client, host, data, source, destination)
 
@@ -255,13 +278,19 @@ class ServiceCluster(Cluster):
         if not header.is_response and header.exchange is not ExchangeType.IKE_SA_INIT:
             self._askers.setdefault((header.spi_i, header.message_id), set()).add(gateway)
 
-    def _has_asked(self, host: Host, data: bytes) -> bool:
-        """True for an answer that goes to whoever asked. Others that hear it do not have the client."""
+    def _is_first_answer(self, host: Host, data: bytes) -> bool:
+        """True for an answer that goes to whoever asked. Others that hear it do not have the client, nor has
+        one to which it is repeated."""
         try:
             header = decode_header(data)
         except PeerError:
             return False
-        return header.is_response and host.name in self._askers.get((header.spi_i, header.message_id), ())
+        question = (header.spi_i, header.message_id)
+        is_asked = header.is_response and host.name in self._askers.get(question, ())
+        if not is_asked or question in self._answered:
+            return False
+        self._answered.add(question)
+        return True
 
     def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
         """It was told where its gateway is, which may be where it was."""

@@ -19,7 +19,9 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         has_ike_sa = _share_ike_sa(own, client)
         is_known = has_ike_sa or any(_is_in_step(client, record) for record in holders.values())
         is_able = is_known and _share_sas(own, client) and (has_ike_sa or _is_heard(own, client))
-        return [own.name] if is_able and cluster.reaches(own, client) else []
+        return (
+            [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
+        )
     if own.name in holders and holders[own.name].role == "owner" and client.session.is_stuck:
         # A gateway without numbers for it needs a rekey, which the client puts off until its own request,
         # that the dead gateway did not answer, comes again: charon waits ever longer.
@@ -63,15 +65,18 @@ def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStat
 
 
 def is_ignored(own: Host, client: Client) -> bool:
-    """True if a gateway's IKE daemon waits for a request that a former gateway has answered, late.
+    """True if a gateway's IKE daemon waits for a request that a former gateway has answered, late;
+    perhaps the rekey of the IKE_SA.
 
     gossipsa tells it what to expect. One that began anew, and was returned no record of the client, cannot:
     the client gives the gateway up in the end, and is better off elsewhere.
     """
     state = client.session.state
     known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
-    if known is None or known.state.ike_sa.spis != state.ike_sa.spis:
+    if known is None:
         return False
+    if known.state.ike_sa.spis != state.ike_sa.spis:
+        return not known.session.knows(state.ike_sa.spis)
     # Its last request may be on its way.
     return known.state.ike_sa.message_id_responder < state.ike_sa.message_id_initiator - 1
 

@@ -38,7 +38,7 @@ def test_an_address_goes_on_though_it_was_there_before_the_taker():
     lan = Lan(2, seed=1)
     for host in lan.hosts.values():
         host.stop()
-        host.has[host.home] = None
+        host.has[host.home] = 0
         host.start()
     for _ in range(50):
         lan.run(100 * MS)
@@ -91,6 +91,22 @@ def test_a_gateway_that_boots_with_its_address_gives_it_up_to_whoever_serves_the
     lan.run(2 * S)
     assert lan.holders(dead.home) == [taker]
     assert lan.neighbours[dead.home].name == taker
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_taker_whose_gossipsa_begins_anew_keeps_the_address(seed):
+    """The gateway from which it took it is back before the taker has found its clients again."""
+    lan = Lan(2, seed=seed)
+    lan.run(5 * S)
+    former, taker = lan.hosts["g0"], lan.hosts["g1"]
+    former.serves = former.home
+    lan.is_deaf = True
+    lan.cut = {frozenset(("g0", "g1"))}
+    lan.run(5 * S)
+    taker.start()
+    lan.cut.clear()
+    lan.run(3 * S)
+    assert lan.holders(former.home) == ["g1"]
 
 
 def test_an_address_that_the_first_taker_cannot_take_goes_to_the_next(lan):
@@ -245,6 +261,32 @@ def test_after_a_partition_an_address_stays_with_the_gateway_that_has_its_client
     (holder,) = lan.holders(alone.home)
     assert lan.held(alone.home) == [holder]
     assert (holder == "g0") is has_clients
+
+
+def test_the_network_is_told_again_until_that_succeeds(lan):
+    """The address stays where its clients are, and leads to the gateway that gave it up."""
+    alone = lan.hosts["g0"]
+    alone.serves = alone.home
+    lan.is_deaf = True
+    lan.cut = {frozenset(("g0", "g1")), frozenset(("g0", "g2"))}
+    lan.run(5 * S)
+    alone.refuses = True
+    lan.cut.clear()
+    lan.run(3 * S)
+    assert lan.held(alone.home) == ["g0"]
+    assert lan.neighbours[alone.home] is not alone
+    alone.refuses = False
+    lan.run(6 * S)
+    assert lan.neighbours[alone.home] is alone
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_an_address_that_its_home_cannot_take_goes_to_another_gateway(seed):
+    lan = Lan(3, seed=seed)
+    home = lan.hosts["g0"]
+    home.refuses = True
+    lan.run(8 * S)
+    assert len(lan.holders(home.home)) == 1
 
 
 def test_an_address_that_was_refused_and_whose_former_holder_died_goes_on():
