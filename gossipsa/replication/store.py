@@ -106,7 +106,9 @@ class RecordStore:
 
     def predecessors(self, record: ClientRecord) -> tuple[ClientRecord, ...]:
         """Other records of the same peer: it connected anew, or has several connections."""
-        found = self._peers.with_any(peer_keys(record.state))
+        # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
+        same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
+        found = dict.fromkeys((*self._peers.with_any(peer_keys(record.state)), *same))
         return tuple(
             self._lately_read.unpack(client, self._records[client])
             for client in found

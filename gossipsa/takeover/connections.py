@@ -228,6 +228,8 @@ class Connections(Part):
     def _end(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
         """Nobody needs the old record any more. Others that keep it hear so from the client's gateway."""
         self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
+        if new.owner != self._me.gateway and new.state.shares_ike_sa(old.state):
+            self._coordinator.leave_called_to(old.client, new.owner, RecordVersion.of(new))
         self._coordinator.drop_copy(old.client, old.epoch, now_ns=now_ns)
         if new.owner == self._me.gateway:
             ownership = Ownership.under_another_id(RecordVersion.of(old), new)

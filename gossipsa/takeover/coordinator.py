@@ -347,6 +347,18 @@ class Coordinator(Part):
             owner, known.client, known.epoch, OfferOutcome.GAVE_UP, next_message_id=next_message_id
         )
 
+    def leave_called_to(self, client: ClientId, owner: GatewayName, connection: RecordVersion) -> None:
+        """A client may have obeyed our call: the owner of its IKE_SA, under another id, calls it back."""
+        attempt = self.takeovers.get(client)
+        if attempt is not None and attempt.told and attempt.redirect is not None:
+            self._messages.answer_offer(
+                owner,
+                connection.client,
+                connection.epoch,
+                OfferOutcome.GAVE_UP,
+                next_message_id=attempt.redirect.message_ids_left().start,
+            )
+
     # Results of effects
 
     def _attempt_of(self, client: ClientId, epoch: Epoch) -> Attempt | None:
