@@ -196,6 +196,11 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
     """What the client would lose if it moved: it stays where it is."""
 
     @property
+    def is_bare(self) -> bool:
+        """True if no CHILD_SA is known. Of a client that was found without its record, rekeys tell them."""
+        return not self.children and not self.uncarried
+
+    @property
     def ike_sa(self) -> IkeSa:
         """The current IKE_SA."""
         return self.ike_sas[-1]

@@ -320,7 +320,7 @@ class IkeWindows(Part):
         """The IKE daemon tells of a client that is new to us. One without CHILD_SAs that we could know was
         there before us, and is asked to rekey them."""
         owned = self._replicator.get(client)
-        if owned is None or self._has_children(client):
+        if owned is None or not owned.record.state.is_bare:
             return
         ike_sa = owned.record.state.ike_sa
         if ike_sa.message_id_initiator:
@@ -353,7 +353,8 @@ class IkeWindows(Part):
         ike_sa, window = self._find(client)
         if ike_sa is None or window is None:
             return
-        if window.is_found and self._has_children(client):
+        owned = self._replicator.get(client) if window.is_found else None
+        if owned is not None and not owned.record.state.is_bare:
             window.first_asked = None
         if window.taken_below(ike_sa.message_id_responder):
             self._ask_again(client)
@@ -364,19 +365,13 @@ class IkeWindows(Part):
         ):
             self._unanswered.set(client, now_ns + _ANSWER_NS)
 
-    def _has_children(self, client: ClientId) -> bool:
-        """True if we know of any CHILD_SA of an owned client."""
-        owned = self._replicator.get(client)
-        assert owned is not None
-        return bool(owned.record.state.children or owned.record.state.uncarried)
-
     def _ask_again(self, client: ClientId) -> None:
         """Told a message ID, the IKE daemon put off what it was asking until it has something else to ask."""
         owned = self._replicator.get(client)
         if owned is None or owned.whereabouts.contest is not None:
             return
         state = owned.record.state
-        if not self._has_children(client):
+        if state.is_bare:
             # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
             self._outbox.do(RekeyIkeSa(client=client, state=state))
         for outbound_spi in self._replicator.keys_to_replace(owned.record):

@@ -255,7 +255,7 @@ class PacedRekeys(Part):
             return
         for outbound_spi in sorted(owned.installed.unusable):
             self._outbox.do(RekeyChild(client=client, state=owned.record.state, outbound_spi=outbound_spi))
-        if self._replicator.keys_to_replace(owned.record):
+        if self._replicator.keys_to_replace(owned.record) or owned.record.state.is_bare:
             self.schedule(client, now_ns=now_ns)
 
     def cancel(self, client: ClientId) -> None:
@@ -278,6 +278,9 @@ class PacedRekeys(Part):
         record = owned.record
         for outbound_spi in self._replicator.keys_to_replace(record):
             self._outbox.do(RekeyChild(client=client, state=record.state, outbound_spi=outbound_spi))
+        if record.state.is_bare:
+            # Told a message ID, the IKE daemon put its rekeys off until it has something else to ask.
+            self._outbox.do(RekeyIkeSa(client=client, state=record.state))
         if _has_old_ike_sa(owned):
             self._ike_sas.setdefault(client, now_ns + _QUESTIONS_NS)
 

@@ -127,7 +127,7 @@ class OwnClients(Part):
 
     def _connected(self, client: ClientId, state: ClientState, now_ns: int) -> None:
         owned = self._replicator.create(client, state)
-        if state.children or state.uncarried:
+        if not state.is_bare:
             # Else it was there before us, and has said nothing yet.
             self._conflicts.hear(client, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
