@@ -111,6 +111,8 @@ class Driver:
                 self.host.change_address(effect, self.process)
             case effects.RekeyChild():
                 self._in_order(effect.client, lambda: self._rekey_child(effect))
+            case effects.RekeyUnknownChildren():
+                self._in_order(effect.client, lambda: self._rekey_unknown_children(effect))
             case effects.RekeyIkeSa():
                 self._in_order(effect.client, lambda: self._rekey_ike_sa(effect))
             case effects.ExpectRequest():
@@ -385,6 +387,12 @@ class Driver:
         known = daemon.find(effect.client) if daemon is not None else None
         if known is not None:
             known.session.rekey_child(effect.outbound_spi)
+
+    def _rekey_unknown_children(self, effect: effects.RekeyUnknownChildren) -> None:
+        daemon = self.host.ike_daemon
+        known = daemon.find(effect.client) if daemon is not None else None
+        if known is not None:
+            known.rekey_untold()
 
     def _rekey_ike_sa(self, effect: effects.RekeyIkeSa) -> None:
         daemon = self.host.ike_daemon

@@ -69,6 +69,12 @@ class DaemonSession:
         )
         return msgspec.structs.replace(state, ike_sas=ike_sas)
 
+    def rekey_untold(self) -> None:
+        """Replaces the CHILD_SAs that the follower cannot know by some that it does."""
+        for child in self.state.children:
+            if child.inbound_spi in self.untold_spis:
+                self.session.rekey_child(child.outbound_spi)
+
     @property
     def state(self) -> ClientState:
         return self.session.state
@@ -167,8 +173,7 @@ class SimulatedIkeDaemon:
         known.told = None
         known.untold_spis = frozenset(child.inbound_spi for child in known.state.children)
         self._world.client_changed(known)
-        for child in known.state.children:
-            known.session.rekey_child(child.outbound_spi)
+        known.rekey_untold()
 
     def sa_expires(self, outbound_spi: int) -> None:
         """The kernel tells charon too when an SA comes to its limit, and charon replaces the CHILD_SA."""

@@ -13,7 +13,7 @@ from random import Random
 from gossipsa.addresses import messages as addresses
 from gossipsa.addresses.service_addresses import ServiceAddresses
 from gossipsa.core import inputs
-from gossipsa.core.effects import RekeyChild, RekeyIkeSa, RestoreClient
+from gossipsa.core.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
 from gossipsa.core.outbox import Outbox, StateMessage
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Backlog, earliest
@@ -594,7 +594,7 @@ class Clients:
         self._announcer.flush(now_ns=now_ns)
         # What the IKE daemon is about to ask, or to get, decides what it can be told.
         for effect in self._outbox.effects:
-            if isinstance(effect, RekeyChild | RekeyIkeSa):
+            if isinstance(effect, RekeyChild | RekeyIkeSa | RekeyUnknownChildren):
                 self._ike_windows.asks(effect.client, now_ns=now_ns)
             elif isinstance(effect, RestoreClient):
                 self._ike_windows.restoring(effect.client, effect.state)

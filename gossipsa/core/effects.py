@@ -235,6 +235,12 @@ class RekeyChild(Effect, frozen=True):
     outbound_spi: int
 
 
+class RekeyUnknownChildren(Effect, frozen=True):
+    """The same for the CHILD_SAs of a client that the IKE daemon has not told of, if there are any."""
+
+    client: ClientId
+
+
 class RekeyIkeSa(Effect, frozen=True):
     """Ask the IKE daemon to rekey the client's IKE_SA. Best effort; its success shows as ClientChanged."""
 

@@ -112,5 +112,8 @@ class IkeDaemon(Protocol):
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
         """Asks for a rekey of one CHILD_SA. Raises IkeDaemonError."""
 
+    async def rekey_unknown_children(self, client: ClientId) -> None:
+        """Asks for a rekey of each CHILD_SA that the daemon has not told of. Raises IkeDaemonError."""
+
     async def rekey_ike_sa(self, client: ClientId) -> None:
         """Asks for a rekey of the client's IKE_SA. Raises IkeDaemonError."""

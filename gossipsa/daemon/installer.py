@@ -25,6 +25,7 @@ from gossipsa.core.effects import (
     MoveNumbers,
     RekeyChild,
     RekeyIkeSa,
+    RekeyUnknownChildren,
     RemoveClient,
     Report,
     RestoreClient,
@@ -53,6 +54,7 @@ ClientEffect = (
     | RouteAnew
     | RekeyChild
     | RekeyIkeSa
+    | RekeyUnknownChildren
     | ExpectRequest
 )
 CLIENT_EFFECTS = (
@@ -66,6 +68,7 @@ CLIENT_EFFECTS = (
     RouteClient,
     RekeyChild,
     RekeyIkeSa,
+    RekeyUnknownChildren,
     ExpectRequest,
 )
 
@@ -85,6 +88,7 @@ BATCH_MAX: Mapping[type[Effect], int] = {
     RouteAnew: 1024,
     RekeyChild: 64,
     RekeyIkeSa: 8,
+    RekeyUnknownChildren: 8,
     ExpectRequest: 256,
 }
 
@@ -185,7 +189,8 @@ class Installer:
             MoveNumbers: (numbers.move,),
             CloseWindow: (numbers.close_windows,),
             RekeyChild: (numbers.rekey,),
-            RekeyIkeSa: (numbers.rekey_ike_sas,),
+            RekeyIkeSa: (numbers.ask_for_rekeys,),
+            RekeyUnknownChildren: (numbers.ask_for_rekeys,),
         }
         self._keeper = keeper
         self._checker = checker

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from gossipsa.core.effects import CloseWindow, MoveNumbers, RekeyChild, RekeyIkeSa, Report
+from gossipsa.core.effects import (
+    CloseWindow,
+    MoveNumbers,
+    RekeyChild,
+    RekeyIkeSa,
+    RekeyUnknownChildren,
+    Report,
+)
 from gossipsa.core.inputs import Input
 from gossipsa.daemon.backends import Backends, without
 from gossipsa.daemon.client_parts import Sas, blocks_of, inbound_id, outbound_id
@@ -145,11 +152,13 @@ class NumberKeeper:
                 self._report(Report(event="rekey-refused", client=client, detail=str(error)))
         return ()
 
-    async def rekey_ike_sas(self, batch: Sequence[RekeyIkeSa]) -> tuple[Input, ...]:
-        """Ask for rekeys, one after the other."""
+    async def ask_for_rekeys(self, batch: Sequence[RekeyIkeSa | RekeyUnknownChildren]) -> tuple[Input, ...]:
+        """Those that only the IKE daemon can be told of, one after the other."""
+        ike = self._backends.ike
         for effect in batch:
+            rekey = ike.rekey_ike_sa if isinstance(effect, RekeyIkeSa) else ike.rekey_unknown_children
             try:
-                await self._backends.ike.rekey_ike_sa(effect.client)
+                await rekey(effect.client)
             except GossipsaError as error:
                 self._report(Report(event="rekey-refused", client=effect.client, detail=str(error)))
         return ()

@@ -138,6 +138,10 @@ class DirectInstall:
         await trio.lowlevel.checkpoint()
         raise IkeDaemonError(f"cannot rekey {child.name} of client {client.hex()}: there is no IKE daemon")
 
+    async def rekey_unknown_children(self, client: ClientId) -> None:
+        """Without an IKE daemon there are none."""
+        await trio.lowlevel.checkpoint()
+
     async def rekey_ike_sa(self, client: ClientId) -> None:
         """Always raises IkeDaemonError."""
         await trio.lowlevel.checkpoint()

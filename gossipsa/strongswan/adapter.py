@@ -308,6 +308,15 @@ class Charon:
             what=f"CHILD_SA with inbound SPI {child.inbound_spi:08x}",
         )
 
+    async def rekey_unknown_children(self, client: ClientId) -> None:
+        """Ask charon to rekey the CHILD_SAs that were there before we listened. Raises IkeDaemonError."""
+        state, session = self._known(client), self._follower.session
+        listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)
+        known = {child.inbound_spi for child in state.children}
+        for child in listed.children if listed is not None else ():
+            if child.inbound_spi not in known:
+                await session.commands.request("rekey", {"child-id": child.unique_id})
+
     async def rekey_ike_sa(self, client: ClientId) -> None:
         """Ask charon to rekey the client's IKE_SA. Raises IkeDaemonError."""
         known = self._known(client)

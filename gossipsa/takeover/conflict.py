@@ -58,7 +58,8 @@ def whose(owned: OwnedRecord, rival: Rival, *, now_ns: int) -> Whose:
     other = rival.connection if not rival.is_same else None
     if is_heard and other is not None and owned.whereabouts.heard_beside == other.client:
         return Whose.BOTH
-    if is_heard or owned.whereabouts.contest is not None:
+    # Under two ids each is told that the other one's epoch is higher: both would yield.
+    if is_heard or owned.whereabouts.contest is not None or rival.is_same:
         return Whose.CONTESTED
     is_one_ike_sa = other is None and not _has_rekeyed_since(owned, rival)
     return Whose.UNHEARD if is_one_ike_sa else Whose.CONNECTED_TWICE
@@ -122,7 +123,8 @@ class Conflicts(Part):
             # It would answer wherever it is, and that would not be its word.
             self._rekeys.cancel(client)
             owned.whereabouts.contest = Contest(rival, now_ns)
-            self._patience.set(client, now_ns + PATIENCE_NS)
+            yields_second = rival.is_same and self._me.gateway > rival.gateway
+            self._patience.set(client, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0))
         elif contest.rival.epoch < rival.epoch:
             owned.whereabouts.contest = Contest(rival, contest.since_ns)
 

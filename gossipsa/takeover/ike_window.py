@@ -38,7 +38,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from gossipsa.core.effects import ActivateClient, ExpectRequest, RekeyChild, RekeyIkeSa
+from gossipsa.core.effects import ActivateClient, ExpectRequest, RekeyChild, RekeyUnknownChildren
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Holder
@@ -373,7 +373,7 @@ class IkeWindows(Part):
         state = owned.record.state
         if state.is_bare:
             # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
-            self._outbox.do(RekeyIkeSa(client=client, state=state))
+            self._outbox.do(RekeyUnknownChildren(client=client))
         for outbound_spi in self._replicator.keys_to_replace(owned.record):
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 
@@ -432,6 +432,10 @@ class IkeWindows(Part):
             if ike_sa is None or window is None or window.first_asked is None:
                 continue
             if window.is_found:
+                if self._is_contested(client):
+                    # It would come back for what we send, from a gateway that serves it.
+                    self._unanswered.set(client, now_ns + _ANSWER_NS)
+                    continue
                 asked = ike_sa.message_id_initiator - 1
                 lost = range(max(0, asked - _LEFT_OUT_MAX), asked)
             else:
@@ -455,6 +459,10 @@ class IkeWindows(Part):
             is_repeated = window.ignored < ike_sa.message_id_responder
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
+
+    def _is_contested(self, client: ClientId) -> bool:
+        owned = self._replicator.get(client)
+        return owned is not None and owned.whereabouts.contest is not None
 
     def _may_be_answered(self, client: ClientId, window: IkeWindow) -> bool:
         """True if the IKE daemon waits for an answer that can come. It asks a client that has roamed where

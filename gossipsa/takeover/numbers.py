@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
+from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa, RekeyUnknownChildren
 from gossipsa.core.inputs import PacketLimitReached
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import BootId, ClientId, Epoch, IpAddress
@@ -280,7 +280,7 @@ class PacedRekeys(Part):
             self._outbox.do(RekeyChild(client=client, state=record.state, outbound_spi=outbound_spi))
         if record.state.is_bare:
             # Told a message ID, the IKE daemon put its rekeys off until it has something else to ask.
-            self._outbox.do(RekeyIkeSa(client=client, state=record.state))
+            self._outbox.do(RekeyUnknownChildren(client=client))
         if _has_old_ike_sa(owned):
             self._ike_sas.setdefault(client, now_ns + _QUESTIONS_NS)
 

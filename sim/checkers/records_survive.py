@@ -32,6 +32,8 @@ def _version(entry: ClientStatus) -> _Version:
 class _Safe:
     """What is promised of one client."""
 
+    client: str
+    """Its id: one that was found anew, and whose record came late, has had two."""
     version: _Version
     holders: dict[str, BootId]
     owned_ns: int
@@ -86,7 +88,8 @@ class RecordsSurvive(Checker):
                 safe.owned_ns = self.now_ns
             living = [name for name, boot in safe.holders.items() if boots.get(name) == boot]
             for name in living:
-                kept = _version(holders[name]) if name in holders else safe.version
+                is_kept = name in holders and holders[name].client == safe.client
+                kept = _version(holders[name]) if is_kept else safe.version
                 # A gateway that began anew may have found the client under a lower epoch.
                 if kept[:2] == safe.version[:2] and kept < safe.version:
                     raise self.violated(f"{name} has an older record of {client} than it acknowledged")
@@ -133,7 +136,7 @@ class RecordsSurvive(Checker):
             # One that began anew has nothing yet, though its owner has not heard of that.
             found = boots | {name: boot for name, boot in before.items() if name not in holders}
             kept = {name: found[name] for name in names if name in found and name not in self._emptied}
-            self._safe[client] = _Safe(version, kept, self.now_ns)
+            self._safe[client] = _Safe(entry.client, version, kept, self.now_ns)
         elif known is not None and owner in known.holders:
             # Others have it now, and copies beyond k are given up.
             present = [name for name in entry.replicas if name in holders]

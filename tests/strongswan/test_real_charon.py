@@ -423,6 +423,19 @@ async def test_both_kinds_of_sas_are_rekeyed_and_listed_once(gateway: RealCharon
         await follower.until(lambda: follower.state.ike_sa.spis != before.ike_sa.spis)
 
 
+async def test_child_sa_that_charon_has_not_told_of_is_rekeyed(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        (unknown,) = state.children
+        follower.charon._table.adopt(name, msgspec.structs.replace(state, children=()))
+        await follower.charon.rekey_unknown_children(name)
+        await follower.until(lambda: any(each != unknown for each in follower.state.children))
+
+
 async def test_client_that_was_put_in_anew_is_rekeyed(gateway: RealCharon, client: RealCharon) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
