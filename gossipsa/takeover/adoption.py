@@ -264,7 +264,10 @@ class Adoption(Part):
         owned = self._replicator.get(client)
         if owned is None or not owned.installed.is_lost:
             return
-        record = owned.record
+        record, taken = owned.record, owned.whereabouts.taken
+        if taken is not None and self._peers.is_alive(taken.owner):
+            # One that offered it, and has not heard that it came, would wait for that.
+            self._coordinator.leave_to(taken, taken.owner)
         self._replicator.disown(client)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
         brought = record.as_brought()
