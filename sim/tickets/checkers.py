@@ -20,6 +20,8 @@ class KeysAreReplacedFirst(Checker):
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._known: dict[str, set[str]] = {}
+        self._spis: dict[str, set[int]] = {}
+        """By client, of all its SAs. A ticket names no other: that is of a rekey whose answer was lost."""
         self._connections: dict[str, list[Client]] = {}
         """By client: it may have connected anew before its gateway sends under the newest key."""
 
@@ -31,9 +33,14 @@ class KeysAreReplacedFirst(Checker):
         if isinstance(observation, ClientMoved):
             return
         known = self._known.setdefault(observation.client, set())
+        spis = self._spis.setdefault(observation.client, set())
         if observation.key not in known:
             known.update(each.kernel.key_name(sa.id) for each in connections for sa in each.kernel.sas())
-        if observation.key not in known:
+            spis.update(sa.id.spi for each in connections for sa in each.kernel.sas())
+        if observation.key in known:
+            return
+        kernel = self.cluster.hosts[observation.gateway].kernel
+        if any(sa.id.spi in spis and kernel.key_name(sa.id) == observation.key for sa in kernel.sas()):
             raise self.violated(f"{observation.gateway} sent to {observation.client} under a key of its own")
 
 
