@@ -334,13 +334,17 @@ class IkeWindows(Part):
         if owned is None:
             return
         ike_sa = owned.record.state.ike_sa
-        before = owned.ike_window
+        _, before = self._find(client)
+        is_found = before is not None and before.is_found
         owned.ike_window = IkeWindow(
             ike_sa=ike_sa.spis,
-            first_asked=before.first_asked if before is not None and before.ike_sa == ike_sa.spis else None,
+            first_asked=before.first_asked if before is not None and not is_found else None,
             answered=ike_sa.message_id_initiator,
             expected=ike_sa.message_id_responder,
+            is_found=is_found,
         )
+        if is_found and not self._has_children(client):
+            self._ask_again(client)
 
     def asks(self, client: ClientId, *, now_ns: int) -> None:
         """The IKE daemon is about to ask a client something, and will tell us later."""
