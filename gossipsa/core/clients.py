@@ -574,6 +574,7 @@ class Clients:
         # Whoever has to know of new owners, records and keys hears of them.
         for client in self._coordinator.take_moved():
             self._kept_records.taken_over(client)
+            self._handovers.taken_over(client)
         for client in self._replicator.take_succeeded():
             self._announcer.tell_former(client)
             self._newcomers.came(client)

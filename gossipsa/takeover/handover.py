@@ -266,6 +266,12 @@ class Handovers(Part):
         self._outbox.report("client-handed-over", client=client, gateway=rival.gateway)
         return True
 
+    def taken_over(self, client: ClientId) -> None:
+        """A client is ours anew: a call from when it was ours before has old message IDs."""
+        handover = self._handovers.get(client)
+        if handover is not None and handover.state is HandoverState.RECALLING:
+            self._forget(handover)
+
     def activated(self, client: ClientId, *, now_ns: int) -> None:
         """Our IKE daemon has heard, or never will, which message ID is the next one."""
         handover = self._handovers.get(client)
