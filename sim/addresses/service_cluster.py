@@ -252,7 +252,8 @@ class ServiceCluster(Cluster):
             return True
         # An IKE daemon may have it from before it obeyed another gateway: only a record lets it be called.
         is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
-        return address in self.hosts[host.name].has and is_known
+        # Nobody else can step in while its kernel refuses.
+        return address in self.hosts[host.name].has and is_known and not any(host.refusals.values())
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         self._served_by[name] = gateway.name
