@@ -1,6 +1,6 @@
 """Service addresses as in a cloud: the router sends each to the gateway that an API was told.
 
-Gateways run the example's program, and a stand-in for the API answers on the router.
+Gateways run the example's program, and a stand-in for the API answers in the inner network.
 """
 
 import socket
@@ -22,9 +22,9 @@ class FloatingIps:
     def __init__(self, scratch: Path) -> None:
         self._token_file = scratch / "cloud-token"
         self._token_file.write_text(f"{TOKEN}\n")
-        at = (topology.BYSTANDER.router_address, 0)
+        at = (topology.SERVER_ADDRESS, 0)
         self.api = Cloud(
-            socket_in(topology.ROUTER, lambda: socket.create_server(at)),
+            socket_in(topology.SERVER, lambda: socket.create_server(at)),
             dict.fromkeys(gateway.service(4) for gateway in topology.GATEWAYS),
             assign=lambda address, server: topology.lead_to(address, topology.GATEWAYS[server]),
         )
@@ -32,7 +32,7 @@ class FloatingIps:
     def command(self, gateway: topology.Gateway) -> list[str]:
         """Return `[addresses] command` of a gateway."""
         return [
-            *(sys.executable, str(PROGRAM)),
+            *(sys.executable, "-S", str(PROGRAM)),
             *("--endpoint", self.api.endpoint, "--token-file", str(self._token_file)),
             *("--server", str(topology.GATEWAYS.index(gateway)), "--seconds", str(_SECONDS)),
         ]
