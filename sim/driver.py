@@ -17,7 +17,7 @@ from gossipsa.daemon.client_parts import client_routes, outbound_blocks
 from gossipsa.daemon.shared_use import SharedUse
 from gossipsa.identifiers import ClientId, Endpoint, Epoch
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_liveness_probe
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.kernel.backend import (
     Answer,
     Destination,
@@ -168,8 +168,13 @@ class Driver:
         self._begun.remove(effect.client)
         refused = self._refused([self.set_numbers(effect.state, each) for each in effect.numbers])
         if refused is not None:
+            counters = self._counters_of(effect.state)
             self._take_out(effect.client, effect.state)
-            self._fail(effect.client, effect.epoch, refused)
+            self.process.feed(
+                inputs.ClientFailed(
+                    client=effect.client, epoch=effect.epoch, reason=refused, counters=counters
+                )
+            )
             return
         self.process.feed(inputs.ClientInstalled(client=effect.client, epoch=effect.epoch))
 
@@ -224,10 +229,13 @@ class Driver:
         self.process.feed(inputs.ClientActivated(client=effect.client, epoch=effect.epoch))
 
     def _remove(self, effect: effects.RemoveClient) -> None:
-        spis = {child.inbound_spi for child in effect.state.children}
-        counters = tuple(entry for entry in self.host.read_counters() if entry.inbound_spi in spis)
+        counters = self._counters_of(effect.state)
         self.take_out(effect)
         self.process.feed(inputs.ClientRemoved(client=effect.client, epoch=effect.epoch, counters=counters))
+
+    def _counters_of(self, state: ClientState) -> tuple[SaCounters, ...]:
+        spis = {child.inbound_spi for child in state.children}
+        return tuple(entry for entry in self.host.read_counters() if entry.inbound_spi in spis)
 
     def take_out(self, effect: effects.RemoveClient) -> None:
         """Deletes everything of a client."""

@@ -315,6 +315,8 @@ class Clients:
                     # While there is none, that says it of all clients.
                     self._outbox.report("client-failed", client=client, detail=reason)
                 self._conflicts.removed(client, ())
+                if event.counters:
+                    self._store.received_here(client, event.counters)
                 self._handovers.activated(client, now_ns=now_ns)
                 is_missing = self._coordinator.is_missing(client, epoch)
                 self._coordinator.failed(client, epoch, reason, now_ns=now_ns)

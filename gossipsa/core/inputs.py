@@ -110,6 +110,8 @@ class ClientFailed(Input, frozen=True):
     epoch: Epoch
     reason: str
     """Fit for a log: no key material."""
+    counters: tuple[SaCounters, ...] = ()
+    """Of SAs that were in the kernel for a moment."""
 
 
 class ClientLost(Input, frozen=True):

@@ -103,7 +103,10 @@ class ClientInstaller:
             # Its client may have connected anew meanwhile.
             reasons |= self._backends.in_use(without(tried, reasons))
 
-        await self.undo(only(tried, reasons))
+        if failed := only(tried, reasons):
+            # A client of a service address sends all the while.
+            await self._note_last_counters(failed)
+        await self.undo(failed)
         # Those that were blocked, or half so, and never imported.
         await self._backends.unblock([client for client in blocks if client not in tried])
         self._installed.update(dict.fromkeys(without(states, reasons)))
@@ -111,7 +114,12 @@ class ClientInstaller:
             if effect.is_beside and effect.client in reasons:
                 self._backends.leave(effect.client)
         return tuple(
-            ClientFailed(client=effect.client, epoch=effect.epoch, reason=reasons[effect.client])
+            ClientFailed(
+                client=effect.client,
+                epoch=effect.epoch,
+                reason=reasons[effect.client],
+                counters=self._last_counters.pop(effect.client, ()),
+            )
             if effect.client in reasons
             else ClientInstalled(client=effect.client, epoch=effect.epoch)
             for effect in batch
