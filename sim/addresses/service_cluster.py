@@ -13,6 +13,7 @@ from typing import Any
 
 from gossipsa.address_means.lan import Lan
 from gossipsa.addresses.listening import ClientHeard, ListenForClients
+from gossipsa.addresses.paths import OPEN_NS
 from gossipsa.core.effects import AddressEffect, TakeAddress
 from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.settings import AddressSettings
@@ -34,6 +35,8 @@ _FROM_OWN_TO_SERVICE = 128
 _STEP_MIN_NS = 1 * MILLISECOND_NS
 _STEP_MAX_NS = 20 * MILLISECOND_NS
 _PAUSED_NS = 5 * MILLISECOND_NS
+_TURNING_NS = OPEN_NS + 200 * MILLISECOND_NS
+"""A way that was tried holds for so long, and the call travels."""
 
 
 class ServiceHost(Host):
@@ -162,6 +165,8 @@ class ServiceCluster(Cluster):
         """By client: the gateway that it answered last."""
         self._askers: dict[tuple[bytes, int], set[str]] = {}
         """By IKE_SA and message ID: the gateways that asked a client something."""
+        self._sent_ns: dict[tuple[str, str], int] = {}
+        """By client and gateway: when it last sent to a service address there."""
         self._answered: set[tuple[bytes, int]] = set()
         super().__init__(*arguments, **named)
 
@@ -202,15 +207,23 @@ class ServiceCluster(Cluster):
 
     def has_left_unnoticed(self, client: str, host: Host) -> bool:
         """True if a client obeyed another gateway last, and the host could do nothing about it: that one is
-        out of its sight, or it has no record. Its IKE daemon may ask under a message ID that is used up."""
+        out of its sight, or it has no record. Its IKE daemon may ask under a message ID that is used up.
+        Or its packets have changed over between another one's call and their answer."""
         other = self.hosts[self._served_by[client]]
         if other is host:
-            return False
+            return self._has_just_turned(client, host)
         known = self.holders()[client].get(host.name)
         if known is None or known.role != "owner" or host.process is None or other not in self.running():
             return True
         members = host.process.status().members
         return not any(member.name == other.name and member.state == "alive" for member in members)
+
+    def _has_just_turned(self, client: str, host: Host) -> bool:
+        """True if its packets went to another holder of its address a moment ago, which may have called it."""
+        return any(
+            name == client and other != host.name and self.clock.now_ns - sent_ns <= _TURNING_NS
+            for (name, other), sent_ns in self._sent_ns.items()
+        )
 
     def _leads_to(self, node: str, address: IpAddress) -> ServiceHost | None:
         known = self._led_to.get((node, address))
@@ -272,6 +285,12 @@ class ServiceCluster(Cluster):
         if is_asked and host.name != before and destination.address in SERVICE_NETWORK:
             self._came_to(client, host)
         super().hear_client(client, host, data, source, destination)
+
+    def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None:
+        host = self.hosts[self.host_at(to, client).name]
+        if to in host.has:
+            self._sent_ns[client.name, host.name] = self.clock.now_ns
+        super().send_from_client(client, data, to, is_ike=is_ike)
 
     def note_question(self, gateway: str, data: bytes) -> None:
         """A gateway asks a client something, or answers it."""
