@@ -92,8 +92,8 @@ class _Handover(msgspec.Struct):
     rival: Rival | None = None
     """To whom the client is left unless it answers us."""
     sendings: int = 0
-    unsent: tuple[bytes, ...] = ()
-    """Requests that wait until our IKE daemon is above their message IDs."""
+    unsent: tuple[bytes, ...] | None = None
+    """Requests that wait until our IKE daemon is above their message IDs; None if it is."""
     serves: bool = False
     """The target says that it serves the client. It may say so before it says that it owns it: of that it
     tells when there are copies."""
@@ -278,7 +278,7 @@ class Handovers(Part):
         if handover is None:
             return
         handover.is_reserved = True
-        if not handover.unsent:
+        if handover.unsent is None:
             return
         if client not in self._replicator:
             self._forget(handover)
@@ -296,7 +296,7 @@ class Handovers(Part):
         """What is sent to a client reaches it, and its answer us, since a moment."""
         client = self._replicator.index.with_ike_sa(spis)
         handover = self._handovers.get(client) if client is not None else None
-        if handover is not None and handover.state is HandoverState.RECALLING and not handover.unsent:
+        if handover is not None and handover.state is HandoverState.RECALLING and handover.unsent is None:
             self._send_redirect(handover, now_ns)
 
     def answered_late(self, late: Behind, *, now_ns: int) -> None:
@@ -476,7 +476,7 @@ class Handovers(Part):
         handover.sendings += 1
         handover.unsent, wait_ns = sending
         # Otherwise `activated` follows in any case.
-        if not self._used_message_ids.skip(handover.client, handover.redirect) or not handover.unsent:
+        if not self._used_message_ids.skip(handover.client, handover.redirect):
             self._send_unsent(handover)
             self._timers.set(handover.client, now_ns + wait_ns)
 
@@ -486,9 +486,9 @@ class Handovers(Part):
 
     def _send_unsent(self, handover: _Handover) -> None:
         if handover.redirect is not None:
-            for effect in handover.redirect.as_effects(handover.unsent):
+            for effect in handover.redirect.as_effects(handover.unsent or ()):
                 self._outbox.do(effect)
-        handover.unsent = ()
+        handover.unsent = None
 
     def _keep(self, handover: _Handover, owned: OwnedRecord, event: HandoverEvent, now_ns: int) -> None:
         client, redirect = handover.client, handover.redirect
@@ -515,7 +515,7 @@ class Handovers(Part):
                     # It may have obeyed the target before, or the rival under these keys.
                     self._go_above(kept, now_ns)
             self._used_message_ids.catch_up(
-                client, redirect, taker=handover.target, is_told=not handover.unsent, now_ns=now_ns
+                client, redirect, taker=handover.target, is_told=handover.unsent is None, now_ns=now_ns
             )
         elif handover.reserved is not None:
             self._used_message_ids.catch_up(client, handover.reserved, was_called=False, now_ns=now_ns)
