@@ -86,6 +86,9 @@ class UsedMessageIds(Part):
         message_id = redirect.end_message_id
         if owned is None or owned.record.state.ike_sa.message_id_initiator >= message_id:
             return False
+        if owned.record.state.ike_sa.spis != redirect.spis:
+            # The client has rekeyed since: the new IKE_SA counts from 0.
+            return False
         # Noted here too: an IKE daemon that is away now gets the client back by its record.
         expected = owned.record.state.ike_sa.message_id_responder
         state = owned.record.state.with_message_ids(initiator=message_id, responder=expected)
