@@ -219,7 +219,7 @@ class ServiceCluster(Cluster):
         return not any(member.name == other.name and member.state == "alive" for member in members)
 
     def _has_just_turned(self, client: str, host: Host) -> bool:
-        """True if its packets went to another holder of its address a moment ago, which may have called it."""
+        """True if its packets went to another holder of its address just now, which may have called it."""
         return any(
             name == client and other != host.name and self.clock.now_ns - sent_ns <= _TURNING_NS
             for (name, other), sent_ns in self._sent_ns.items()
