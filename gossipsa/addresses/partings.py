@@ -3,22 +3,39 @@
 from __future__ import annotations
 
 from gossipsa.addresses.part import Part, Shared
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import ClientId, GatewayName, IpAddress
+from gossipsa.replication.messages import RecordVersion, ReleaseRecords, in_parts
 
 _MS = 1_000_000
 _COPYING_NS = 1_000 * _MS
 """Whoever has no copies by then gets none."""
 _LOOK_NS = 20 * _MS
+_REMIND_NS = 5_000 * _MS
+
+
+class _Released:
+    """What one replica may not have heard of."""
+
+    __slots__ = ("due_ns", "end_ns", "versions")
+
+    def __init__(self) -> None:
+        self.versions: dict[ClientId, RecordVersion] = {}
+        self.due_ns = self.end_ns = 0
 
 
 class Partings(Part):
     """The clients are let go when the holder has their copies: after a partition it has none of those that
-    connected meanwhile, and nobody else can call them."""
+    connected meanwhile, and nobody else can call them.
+
+    Their replicas are reminded until somebody has them. Audits would not do that: they are for replicas of
+    clients that we own, and we may have none left.
+    """
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
         self._ends_ns: dict[IpAddress, int] = {}
         self._look_ns = 0
+        self._released: dict[GatewayName, _Released] = {}
 
     def begin(self, address: IpAddress, *, now_ns: int) -> None:
         self._ends_ns.setdefault(address, now_ns + _COPYING_NS)
@@ -37,7 +54,27 @@ class Partings(Part):
         )
         for address in due:
             del self._ends_ns[address]
+            for name, version in self._clients.copies_of(address):
+                if name not in self._released:
+                    self._released[name] = _Released()
+                released = self._released[name]
+                released.versions[version.client] = version
+                released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
         return due
+
+    def review(self, *, now_ns: int) -> None:
+        """Called about each second."""
+        for name, released in tuple(self._released.items()):
+            if now_ns < released.due_ns:
+                continue
+            released.due_ns = now_ns + _REMIND_NS
+            versions = [each for each in released.versions.values() if self._clients.is_released(each.client)]
+            released.versions = {version.client: version for version in versions}
+            if not versions or now_ns >= released.end_ns:
+                del self._released[name]
+            elif self._peers.is_live(name):
+                for part in in_parts(versions):
+                    self._outbox.send(name, ReleaseRecords(versions=part))
 
     def _is_copied(self, address: IpAddress) -> bool:
         holder = self._known.meet(address).holder

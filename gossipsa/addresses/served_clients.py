@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
-from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
+from gossipsa.replication.messages import RecordVersion
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.takeover.peers import Peers
 
@@ -22,6 +23,9 @@ class Copies(Protocol):
 
     def place_together(self, takers: Mapping[IpAddress, tuple[Holder, ...]]) -> None:
         """The first copies of the clients of each address belong to its takers, in their order."""
+
+    def is_released(self, client: ClientId) -> bool:
+        """True for one that was left to its replicas, as long as nobody is known to have it."""
 
 
 class ServedClients:
@@ -42,6 +46,16 @@ class ServedClients:
         """True if a gateway could take all clients of an address now."""
         holder = self._peers.holder(name)
         return all(holder in owned.takers() for owned in self._at(address))
+
+    def copies_of(self, address: IpAddress) -> Iterator[tuple[GatewayName, RecordVersion]]:
+        """Which gateway has, or is to get, which record of the clients of an address."""
+        for owned in self._at(address):
+            for holder in owned.copies:
+                yield holder.gateway, RecordVersion.of(owned.record)
+
+    def is_released(self, client: ClientId) -> bool:
+        """True for one that we have let go, and that nobody is known to have."""
+        return self._copies.is_released(client)
 
     def count(self, now_ns: int) -> tuple[Counter[IpAddress], dict[IpAddress, Counter[str]]]:
         """By address, how many there are, and of how many each gateway has a copy. There may be very many."""

@@ -515,6 +515,7 @@ class ServiceAddresses(Part):
 
     def _review(self, now_ns: int) -> None:
         self.paths.review()
+        self._partings.review(now_ns=now_ns)
         self._news.review()
         for known in self._known.held():
             self._pass_if_due(known, now_ns)

@@ -87,13 +87,17 @@ class Host:
     def place_together(self, takers: object) -> None:
         """Copies are of no concern here."""
 
+    def is_released(self, client: object) -> bool:
+        """There are no copies to which one could be left."""
+        return False
+
     def owned(self) -> Iterator[OwnedRecord]:
         """Of clients nothing but their addresses matters here."""
         if self.serves is None:
             return iter(())
         local = SimpleNamespace(address=self.serves)
         record = SimpleNamespace(state=SimpleNamespace(ike_sa=SimpleNamespace(local=local)))
-        return iter([cast(OwnedRecord, SimpleNamespace(record=record, takers=tuple))])
+        return iter([cast(OwnedRecord, SimpleNamespace(record=record, takers=tuple, copies=()))])
 
     # Power
 
