@@ -322,7 +322,6 @@ class ServiceAddresses(Part):
             # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
             event = Event.WELL
             known.left_ns = now_ns - _PASSING_NS
-            known.heirs = tuple(dict.fromkeys((*known.heirs, self._me.gateway)))
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.addresses.address import ServiceAddress
+from gossipsa.addresses.messages import TAKERS_MAX
 from gossipsa.addresses.part import Part
 from gossipsa.identifiers import GatewayName
 
@@ -18,8 +19,10 @@ class Turns(Part):
         return known.claims[holder].takers if holder is not None else known.heirs
 
     def has_one(self, known: ServiceAddress) -> bool:
-        """True if we are one of them."""
-        return self._settings.can_hold(known.address) and self._me.gateway in self.takers_of(known)
+        """True if we are one of them; or come after them, since the holder had yet to hear of us."""
+        takers = self.takers_of(known)
+        is_named = self._me.gateway in takers
+        return self._settings.can_hold(known.address) and (is_named or len(takers) < TAKERS_MAX)
 
     def is_first(self, known: ServiceAddress) -> bool:
         """True if nobody before us lives, as far as we hear."""
@@ -27,7 +30,7 @@ class Turns(Part):
 
     def is_before(self, known: ServiceAddress, name: GatewayName) -> bool:
         """True if our turn comes before that of another gateway."""
-        return self.has_one(known) and name not in self._before_us(known)
+        return self._me.gateway in self.takers_of(known) and name not in self._before_us(known)
 
     def wait_ns(self, known: ServiceAddress) -> int:
         """How long to leave it to those before us.

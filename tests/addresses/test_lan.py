@@ -2,6 +2,7 @@
 
 from random import Random
 
+import msgspec
 import pytest
 
 from gossipsa.core.inputs import AddressAction, AddressRequested
@@ -47,6 +48,22 @@ def test_an_address_goes_on_though_it_was_there_before_the_taker():
     lan.hosts["g0"].stop()
     lan.run(2 * S)
     assert lan.holders(lan.hosts["g0"].home) == ["g1"]
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_an_address_goes_on_though_its_holder_died_before_it_named_any_taker(seed):
+    lan = Lan(3, seed=seed)
+    lan.run(5 * S)
+    dead = lan.hosts["g0"]
+    dead.start()
+    lan.run(400 * MS)
+    for name in ("g1", "g2"):
+        # It hears of them later than they of it.
+        (known,) = (each for each in lan.hosts[name].core if each.address == dead.home)
+        known.claims["g0"] = msgspec.structs.replace(known.claims["g0"], takers=())
+    dead.stop()
+    lan.run(3 * S)
+    assert len(lan.holders(dead.home)) == 1
 
 
 def test_the_next_taker_goes_on_when_the_first_one_dies_too(lan):
