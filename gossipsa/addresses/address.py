@@ -23,6 +23,7 @@ class ServiceAddress:
         "heirs",
         "is_dead",
         "is_pinned",
+        "is_silent",
         "keepers",
         "left_ns",
         "liveness",
@@ -61,6 +62,8 @@ class ServiceAddress:
         self.turn_ns = 0
         """When the takers before us have had their time."""
         self.liveness: IkeLiveness | None = None
+        self.is_silent = False
+        """True once nobody has answered us for long enough, since we asked the other takers."""
         self.asked: dict[GatewayName, None] = {}
         """Takers that have yet to answer."""
         self.questions: dict[GatewayName, Epoch] = {}

@@ -2,7 +2,7 @@
 
     elsewhere   another gateway holds it, or nobody, and nothing is to be done
     watched     its holder is suspected or dead: IKE daemons are asked there for a sign of life
-    asked       all is silent, and it is our turn: the other takers are asked
+    asked       nobody has answered so far, and it is our turn: the other takers are asked too
     taking      the host gets the address
     held        clients reach us there
     leaving     the host gives the address up
@@ -37,10 +37,11 @@ class Event(Enum):
     WELL = "well"
     """Its holder is alive after all."""
     SILENT = "silent"
-    """Nobody answers, neither there nor at its holder's own address, and it is our turn."""
+    """Nobody has answered so far, neither there nor at its holder's own address, and it is our turn."""
     GRANTED = "granted"
+    """Nobody has answered in time, neither us nor the other takers."""
     VETOED = "vetoed"
-    """Another taker hears the holder."""
+    """Somebody answers us, or another taker."""
     OUTBID = "outbid"
     """Another taker is at it."""
     CLAIMED = "claimed"

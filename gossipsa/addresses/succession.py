@@ -1,6 +1,7 @@
 """How an address whose holder may be dead gets another one.
 
-The IKE daemon there is asked for a sign of life, and then the other takers whether they hear one.
+The IKE daemon there is asked for a sign of life, and the other takers whether they hear one. The second
+question does not wait for the end of the first: the way to the clients is tried in the time that this saves.
 """
 
 from __future__ import annotations
@@ -68,8 +69,8 @@ class Succession(Part):
         for known in [self._known[each] for each in self._watched]:
             if known.doubted == name and known.liveness is not None:
                 known.liveness.hear_answer(address, now_ns=now_ns)
-                if address == known.address and known.state is State.ASKED:
-                    # A taker that we do not hear was quicker.
+                if known.state is State.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
+                    # Perhaps a taker that we do not hear was quicker.
                     self._outbox.report("address-vetoed", gateway=name, detail=f"{address}: it answers")
                     self._fire(known, Event.VETOED, now_ns)
 
@@ -93,20 +94,27 @@ class Succession(Part):
 
     def _watch(self, known: ServiceAddress, now_ns: int) -> None:
         """Asks, answers those who ask us, and goes on if nobody is there."""
-        liveness, name = known.liveness, known.doubted
-        assert liveness is not None
-        assert name is not None
-        for probe in liveness.tick(now_ns=now_ns):
+        assert known.liveness is not None
+        for probe in known.liveness.tick(now_ns=now_ns):
             self._outbox.do(probe)
-        verdict = liveness.verdict(round_trip_ns=self._round_trip_ns(name), now_ns=now_ns)
-        if verdict is IkeVerdict.UNDECIDED or known.state is State.ASKED:
+        verdict = self._verdict(known, now_ns)
+        if known.state is State.ASKED:
+            if verdict is IkeVerdict.SILENT and not known.is_silent:
+                self._await_witnesses(known, now_ns)
             return
-        is_due = verdict is IkeVerdict.SILENT and self._is_due(known, now_ns)
+        # Where no gateway has died nobody waits, and nothing is gained by asking early.
+        is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
+        is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
         if is_due and all(self._turns.is_before(known, asker) for asker in known.questions):
             self._outbid_askers(known)
             self._fire(known, Event.SILENT, now_ns)
-        elif known.questions:
+        elif known.questions and verdict is not IkeVerdict.UNDECIDED:
             self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
+
+    def _verdict(self, known: ServiceAddress, now_ns: int) -> IkeVerdict:
+        assert known.liveness is not None
+        assert known.doubted is not None
+        return known.liveness.verdict(round_trip_ns=self._round_trip_ns(known.doubted), now_ns=now_ns)
 
     def _outbid_askers(self, known: ServiceAddress) -> None:
         """All turns have come if the holder's IKE daemon outlived its gossipsa. The order holds all the same:
@@ -140,14 +148,20 @@ class Succession(Part):
         is_home = known.doubted == self._me.gateway and known.address in self._settings.own
         known.reason = Reason.HOME if is_home else Reason.TAKEN
         known.asked = dict.fromkeys(self.other_takers(known)[:_WITNESSES])
+        known.is_silent = False
+        question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
+        for name in known.asked:
+            self._outbox.send(name, question)
+        if self._verdict(known, now_ns) is IkeVerdict.SILENT:
+            self._await_witnesses(known, now_ns)
+
+    def _await_witnesses(self, known: ServiceAddress, now_ns: int) -> None:
+        """Nobody has answered us, and nothing else is in the way."""
+        known.is_silent = True
         if not known.asked:
             self._fire(known, Event.GRANTED, now_ns)
             return
-        question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
-        longest_ns = 0
-        for name in known.asked:
-            self._outbox.send(name, question)
-            longest_ns = max(longest_ns, self._peers.round_trip_ns(name))
+        longest_ns = max(map(self._peers.round_trip_ns, known.asked))
         self._timers.set(known.address, now_ns + 2 * longest_ns + self._takeover.claim_wait_ns)
 
     def hear_question(self, sender: Holder, question: AskForAddress, now_ns: int) -> None:
@@ -166,7 +180,10 @@ class Succession(Part):
         else:
             self.doubt(known, question.holder, now_ns)
             known.questions[sender.gateway] = question.epoch
-            if known.state is not State.WATCHED:
+            if known.state is State.ASKED and not known.is_silent:
+                # We have yet to find out, and answer then.
+                self._fire(known, Event.VETOED, now_ns)
+            elif known.state is not State.WATCHED:
                 # We asked ourselves, and heard nobody.
                 self._answer(known, is_silent=True, now_ns=now_ns)
 
@@ -217,7 +234,7 @@ class Succession(Part):
     def stop_waiting_for(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
         if known.state is State.ASKED and name in known.asked:
             del known.asked[name]
-            if not known.asked:
+            if not known.asked and known.is_silent:
                 self._fire(known, Event.GRANTED, now_ns)
 
     def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
