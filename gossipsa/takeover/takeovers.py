@@ -209,6 +209,14 @@ class Takeovers(Part):
         for attempt in self.with_ike_sa(spis):
             if attempt.state in (State.REDIRECTING, State.HELD):
                 self._deadline(attempt, now_ns)
+            elif attempt.state is State.INSTALLING:
+                self._try_way(attempt)
+
+    def _try_way(self, attempt: Attempt) -> None:
+        """While a client of a service address is installed: it can be called as soon as any other."""
+        if attempt.redirect is not None:
+            for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
+                self._outbox.do(effect)
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """A client that has yet to answer hears at once what it could not hear before."""
@@ -369,6 +377,8 @@ class Takeovers(Part):
             self._listen(attempt, record.state.ike_sa.spis)
             if attempt.is_quiet:
                 self.fire(attempt, Event.INSTALLED, now_ns=now_ns)
+            else:
+                self._try_way(attempt)
         else:
             self.failed(attempt, "its record is of no use here", now_ns=now_ns)
 
