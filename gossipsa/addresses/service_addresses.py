@@ -322,7 +322,6 @@ class ServiceAddresses(Part):
             # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
             event = Event.WELL
             known.left_ns = now_ns - _PASSING_NS
-            known.heirs = tuple(dict.fromkeys((*known.heirs, self._me.gateway)))
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -515,6 +514,7 @@ class ServiceAddresses(Part):
 
     def _review(self, now_ns: int) -> None:
         self.paths.review()
+        self._partings.review(now_ns=now_ns)
         self._news.review()
         for known in self._known.held():
             self._pass_if_due(known, now_ns)

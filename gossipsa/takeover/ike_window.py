@@ -86,6 +86,9 @@ class UsedMessageIds(Part):
         message_id = redirect.end_message_id
         if owned is None or owned.record.state.ike_sa.message_id_initiator >= message_id:
             return False
+        if owned.record.state.ike_sa.spis != redirect.spis:
+            # The client has rekeyed since: the new IKE_SA counts from 0.
+            return False
         # Noted here too: an IKE daemon that is away now gets the client back by its record.
         expected = owned.record.state.ike_sa.message_id_responder
         state = owned.record.state.with_message_ids(initiator=message_id, responder=expected)
@@ -334,13 +337,17 @@ class IkeWindows(Part):
         if owned is None:
             return
         ike_sa = owned.record.state.ike_sa
-        before = owned.ike_window
+        _, before = self._find(client)
+        is_found = before is not None and before.is_found
         owned.ike_window = IkeWindow(
             ike_sa=ike_sa.spis,
-            first_asked=before.first_asked if before is not None and before.ike_sa == ike_sa.spis else None,
+            first_asked=before.first_asked if before is not None and not is_found else None,
             answered=ike_sa.message_id_initiator,
             expected=ike_sa.message_id_responder,
+            is_found=is_found,
         )
+        if owned.whereabouts.taken is None and not self._has_children(client):
+            self._ask_again(client)
 
     def asks(self, client: ClientId, *, now_ns: int) -> None:
         """The IKE daemon is about to ask a client something, and will tell us later."""
