@@ -346,7 +346,7 @@ class IkeWindows(Part):
             expected=ike_sa.message_id_responder,
             is_found=is_found,
         )
-        if owned.whereabouts.taken is None and not self._has_children(client):
+        if owned.whereabouts.taken is None and owned.record.state.is_bare:
             self._ask_again(client)
 
     def asks(self, client: ClientId, *, now_ns: int) -> None:

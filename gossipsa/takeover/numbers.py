@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa, RekeyUnknownChildren
+from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.inputs import PacketLimitReached
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import BootId, ClientId, Epoch, IpAddress
@@ -255,7 +255,7 @@ class PacedRekeys(Part):
             return
         for outbound_spi in sorted(owned.installed.unusable):
             self._outbox.do(RekeyChild(client=client, state=owned.record.state, outbound_spi=outbound_spi))
-        if self._replicator.keys_to_replace(owned.record) or owned.record.state.is_bare:
+        if self._replicator.keys_to_replace(owned.record):
             self.schedule(client, now_ns=now_ns)
 
     def cancel(self, client: ClientId) -> None:
@@ -278,9 +278,6 @@ class PacedRekeys(Part):
         record = owned.record
         for outbound_spi in self._replicator.keys_to_replace(record):
             self._outbox.do(RekeyChild(client=client, state=record.state, outbound_spi=outbound_spi))
-        if record.state.is_bare:
-            # Told a message ID, the IKE daemon put its rekeys off until it has something else to ask.
-            self._outbox.do(RekeyUnknownChildren(client=client))
         if _has_old_ike_sa(owned):
             self._ike_sas.setdefault(client, now_ns + _QUESTIONS_NS)
 
