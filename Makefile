@@ -47,7 +47,7 @@ fuzz: $(STAMP)
 model: $(STAMP)
 	$(BIN)/python -m formal
 
-# For Debian 12 and 13: out/gossipsa_*.deb.
+# For Debian 12 and 13: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
 deb: $(STAMP)
 	$(BIN)/python packaging/debian_package.py --system debian12
 	$(BIN)/python packaging/debian_package.py --system debian13

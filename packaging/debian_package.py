@@ -1,4 +1,4 @@
-"""Makes a Debian package of this checkout:
+"""Makes the Debian packages of this checkout, `gossipsa` for gateways and `gossipsa-client` for clients:
 
     python packaging/debian_package.py [--system debian13] [--out DIRECTORY]
 
@@ -26,6 +26,7 @@ REPOSITORY = Path(__file__).resolve().parents[1]
 SKELETON = Path(__file__).with_name("debian")
 PRIVATE = "usr/lib/gossipsa"
 DOCS = "usr/share/doc/gossipsa"
+UNITS = "usr/lib/systemd/system"
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -49,11 +50,11 @@ def main() -> None:
     parser.add_argument("--system", choices=SYSTEMS, default=_own_system())
     parser.add_argument("--out", type=Path, default=REPOSITORY / "out")
     options = parser.parse_args()
-    print(build(options.system, options.out))
+    print(*build(options.system, options.out), sep="\n")
 
 
-def build(name: str, out: Path) -> Path:
-    """Make the package for a release of Debian, and return where it is."""
+def build(name: str, out: Path) -> tuple[Path, ...]:
+    """Make the packages for a release of Debian, and return where they are."""
     system = SYSTEMS[name]
     version = (
         f"{tomllib.loads((REPOSITORY / 'pyproject.toml').read_text())['project']['version']}~{system.suffix}"
@@ -65,11 +66,27 @@ def build(name: str, out: Path) -> Path:
         root.mkdir(mode=0o755)
         _install_python_packages(root / PRIVATE, system, machine, Path(directory))
         _place_files(root)
-        _write_control(root, system, version=version, architecture=architecture)
         out.mkdir(parents=True, exist_ok=True)
-        package = out / f"gossipsa_{version}_{architecture}.deb"
-        _run("dpkg-deb", "--root-owner-group", "-Zgzip", "--build", str(root), str(package))
-    return package
+
+        def pack(package: str, scripts: str) -> Path:
+            _write_control(root, SKELETON / scripts, system, version=version, architecture=architecture)
+            file = out / f"{package}_{version}_{architecture}.deb"
+            _run("dpkg-deb", "--root-owner-group", "-Zgzip", "--build", str(root), str(file))
+            shutil.rmtree(root / "DEBIAN")
+            return file
+
+        for_gateways = pack("gossipsa", "control")
+        _leave_out_gateway(root)
+        return for_gateways, pack("gossipsa-client", "client-control")
+
+
+def _leave_out_gateway(root: Path) -> None:
+    """A client has one unit, and no files of its own that would have to be rotated."""
+    shutil.rmtree(root / "etc/logrotate.d")
+    for unit in (root / UNITS).iterdir():
+        if unit.name != "gossipsa-client.service":
+            unit.unlink()
+    (root / f"{DOCS}-client").symlink_to("gossipsa")
 
 
 def _install_python_packages(target: Path, system: System, machine: str, temporary: Path) -> None:
@@ -91,7 +108,7 @@ def _place_files(root: Path) -> None:
     docs.parent.mkdir(parents=True)
     (root / PRIVATE / "share/doc/gossipsa").rename(docs)
     shutil.rmtree(root / PRIVATE / "share")
-    units = root / "usr/lib/systemd/system"
+    units = root / UNITS
     units.mkdir(parents=True)
     for unit in (*docs.glob("examples/*.service"), *docs.glob("examples/*.socket")):
         unit.rename(units / unit.name)
@@ -113,9 +130,9 @@ def _write_manual(root: Path) -> None:
         file.write_text(text)
 
 
-def _write_control(root: Path, system: System, *, version: str, architecture: str) -> None:
+def _write_control(root: Path, scripts: Path, system: System, *, version: str, architecture: str) -> None:
     control = root / "DEBIAN"
-    shutil.copytree(SKELETON / "control", control)
+    shutil.copytree(scripts, control)
     for script in ("postinst", "prerm", "postrm"):
         (control / script).chmod(0o755)
     installed_kib = sum(file.stat().st_size for file in root.rglob("*") if file.is_file()) // 1024

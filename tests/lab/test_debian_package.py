@@ -1,4 +1,4 @@
-"""The Debian package on the systems that it is for: installed, used, upgraded and purged.
+"""The Debian packages on the systems that they are for: installed, used, upgraded and purged.
 
 Each system is seen through an overlay, so that it has nothing of it afterwards.
 """
@@ -16,7 +16,7 @@ SCRIPT = """
 set -e
 cd "$1" && mkdir upper work root
 mount -t overlay overlay -o lowerdir="$2",upperdir=upper,workdir=work root
-cp package.deb root/root/
+cp package.deb client.deb root/root/
 mount -t proc proc root/proc
 ip link set lo up
 exec chroot root env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -e <<'END'
@@ -40,6 +40,11 @@ ls /usr/lib/gossipsa/gossipsa/__pycache__ | grep -q pyc && echo "compiled"
 dpkg -r gossipsa
 sha256sum --quiet -c before && echo "kept when removed"
 dpkg -P gossipsa
+
+dpkg -i client.deb
+gossipsa client --help > /dev/null
+echo "units of a client:" $(ls /usr/lib/systemd/system | grep gossipsa)
+dpkg -P gossipsa-client
 find /etc /usr /var -xdev -name '*gossipsa*' -not -path '/usr/local/*' | sed 's/^/left behind: /'
 END
 """
@@ -54,20 +59,21 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
     make = [sys.executable, "packaging/debian_package.py", "--system", name, "--out", str(tmp_path)]
     made = subprocess.run(make, cwd=REPOSITORY, capture_output=True, text=True, check=False)
     assert made.returncode == 0, made.stdout + made.stderr
-    (package,) = tmp_path.glob("*.deb")
-    package.rename(tmp_path / "package.deb")
+    for pattern, short in (("gossipsa_*.deb", "package.deb"), ("gossipsa-client_*.deb", "client.deb")):
+        (package,) = tmp_path.glob(pattern)
+        package.rename(tmp_path / short)
 
     # An overlay's own directories cannot be on another one, as they would be in a container.
     lower = Path("/") if system.root is None else system.root.path
-    mount = f'mount -t tmpfs tmpfs "$1" && cp "$3" "$1"\n{SCRIPT}'
+    mount = f'mount -t tmpfs tmpfs "$1" && cp "$3"/*.deb "$1"\n{SCRIPT}'
     place = tmp_path / "place"
     place.mkdir()
-    command = ["unshare", "--mount", "--net", "sh", "-c", mount, "sh", place, lower, tmp_path / "package.deb"]
+    command = ["unshare", "--mount", "--net", "sh", "-c", mount, "sh", place, lower, tmp_path]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
     said = done.stdout.splitlines()
     assert done.returncode == 0, done.stdout + done.stderr
-    for line in ("kept over the upgrade", "compiled", "kept when removed"):
+    for line in ("kept over the upgrade", "compiled", "kept when removed", "units of a client: gossipsa-client.service"):
         assert line in said, done.stdout + done.stderr
     assert [line for line in said if line.startswith("left behind")] == []
     assert any("gateway amsterdam of mesh example" in line for line in said)
