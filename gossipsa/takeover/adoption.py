@@ -331,7 +331,11 @@ class Adoption(Part):
         owned.installed.found_ns = now_ns
         self._outbox.report("client-adopted", client=record.client)
         self._outbox.do(RouteClient(client=record.client, state=record.state, present=True))
-        self._used_message_ids.recover(record.client, now_ns=now_ns)
+        if record.epoch.counter:
+            self._used_message_ids.recover(record.client, now_ns=now_ns)
+        else:
+            # Its taker has returned it: what that one has yet to send would call the client away from there.
+            self._replicator.note_untaken(record.client, None)
         if record.is_brought or any(
             key.creator.gateway != self._me.gateway or key.ceiling > CREATOR_CEILING for key in record.keys
         ):

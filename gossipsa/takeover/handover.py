@@ -433,6 +433,9 @@ class Handovers(Part):
                 "handover-failed", client=handover.client, gateway=handover.target.gateway, detail=event.value
             )
         state = owned.record.state
+        if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
+            # The client has rekeyed since: nothing was left out on this IKE_SA.
+            handover.reserved = None
         message_ids = self._message_ids(handover, owned, now_ns)
         end = max(message_ids) + 2
         earlier = handover.reserved or self._used_message_ids.resume(state.ike_sa.spis)

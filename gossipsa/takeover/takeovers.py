@@ -21,7 +21,16 @@ from gossipsa.takeover.messages import CeilingClaim, ClientClaim, OfferOutcome
 from gossipsa.takeover.news import GatheredMessages
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import CLAIMED, COMMITTED, TRANSITIONS, Attempt, Event, InstallQueue, State
+from gossipsa.takeover.states import (
+    CLAIMED,
+    COMMITTED,
+    INSTALLED,
+    TRANSITIONS,
+    Attempt,
+    Event,
+    InstallQueue,
+    State,
+)
 from gossipsa.takeover.turns import Turns
 from gossipsa.takeover.unheard_calls import CalledOwners
 
@@ -367,6 +376,9 @@ class Takeovers(Part):
             self._served_here.append(record)
             self.failed(attempt, "its IKE_SA is here under another id", now_ns=now_ns)
             return
+        if self._is_called_already(attempt, record):
+            self.failed(attempt, "its IKE_SA is being taken over under another id", now_ns=now_ns)
+            return
         if attempt.is_quiet and not self._has_ike_daemon:
             # Nothing is installed before it answers, and nothing could be afterwards.
             self.failed(attempt, "the IKE daemon is down", now_ns=now_ns)
@@ -510,6 +522,11 @@ class Takeovers(Part):
         """True if an owned client has the same IKE_SA: the client has yet to say whose it is."""
         others = map(self._replicator.get, self._replicator.index.of_peer(record.state))
         return any(owned is not None and owned.record.state.shares_ike_sa(record.state) for owned in others)
+
+    def _is_called_already(self, attempt: Attempt, record: ClientRecord) -> bool:
+        """True if another takeover has the same IKE_SA: the client would obey both."""
+        others = self.with_ike_sa(record.state.ike_sa.spis)
+        return any(other is not attempt and other.state in INSTALLED for other in others)
 
     def _hold(self, attempt: Attempt, event: Event, now_ns: int) -> None:
         record = self._store.get(attempt.client)

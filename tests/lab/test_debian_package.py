@@ -73,7 +73,12 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
 
     said = done.stdout.splitlines()
     assert done.returncode == 0, done.stdout + done.stderr
-    for line in ("kept over the upgrade", "compiled", "kept when removed", "units of a client: gossipsa-client.service"):
+    for line in (
+        "kept over the upgrade",
+        "compiled",
+        "kept when removed",
+        "units of a client: gossipsa-client.service",
+    ):
         assert line in said, done.stdout + done.stderr
     assert [line for line in said if line.startswith("left behind")] == []
     assert any("gateway amsterdam of mesh example" in line for line in said)
