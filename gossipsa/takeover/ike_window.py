@@ -56,6 +56,8 @@ from gossipsa.takeover.redirect import Redirect
 _DUE_AT_ONCE = 64
 RESERVED = 2
 """Message IDs for another gateway: one that the client may just have taken from us, and the next one."""
+_LEFT_OUT_MAX = 8
+"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out."""
 _TELLING_NS = 500_000_000
 """Our IKE daemon hears within that time which message IDs to leave out."""
 
@@ -196,6 +198,8 @@ class UsedMessageIds(Part):
             was_called: another gateway may have it, and its address too.
         """
         local = record.state.ike_sa.local
+        # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
+        is_unknown = record.state.is_bare and record.found_ike_sa == record.state.ike_sa.spis
         try:
             return Redirect(
                 record.state,
@@ -207,6 +211,7 @@ class UsedMessageIds(Part):
                 is_at_local=True,
                 earlier=earlier,
                 paths=self._told_addresses.paths_from(local.address) if was_called else None,
+                lost_max=_LEFT_OUT_MAX if is_unknown else 1,
             )
         except CallerError as error:
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
@@ -295,8 +300,6 @@ _ANSWER_NS = 1_000_000_000
 """A client in reach answers within that time."""
 _REKEY_OF_ALL_NS = 3_000_000_000
 """The same when the IKE daemon rekeys all its clients at once."""
-_LEFT_OUT_MAX = 8
-"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out."""
 _ASKING_NS = 200_000_000
 """The IKE daemon tells within that time what it asks a client, and what it has answered."""
 

@@ -94,6 +94,7 @@ class Redirect:
         paths: to be tried before anything authentic is sent; None if `local` leads nowhere else.
         is_old: what is known of the client is a minute old, as a ticket may be: its gateway may have asked it
             something since.
+        lost_max: so many requests before the first of `message_ids` may never have reached the client.
 
     Raises:
         CallerError: keys cannot be derived from the record.
@@ -112,6 +113,7 @@ class Redirect:
         earlier: Redirect | None = None,
         paths: Paths | None = None,
         is_old: bool = False,
+        lost_max: int = 1,
     ) -> None:
         ike_sa = state.ike_sa
         self._ike_sa = ike_sa
@@ -131,10 +133,9 @@ class Redirect:
         )
         self._message_ids = tuple(message_ids or (known, *range(known + 1, end)))
         self._first = min(self._message_ids)
-        if self._first:
-            # The last request of its gateway's IKE daemon may be lost: if that is dead, or has gone on above
-            # ours, it does not repeat it.
-            self._message_ids += (self._first - 1,)
+        # An IKE daemon that is dead, or has gone on above ours, does not repeat its last request.
+        self._lost = range(max(0, self._first - lost_max), self._first)
+        self._message_ids += tuple(reversed(self._lost))
         self._addresses = tuple(map(additional_address, further_addresses)) or (no_additional_addresses(),)
         self._sendings_a_message_id = 1 if is_old else settings.redirect_sendings_a_message_id
         self._is_at_local = is_at_local
@@ -225,8 +226,8 @@ class Redirect:
     def requests_left(self) -> tuple[bytes, ...]:
         """Those that the client may be yet to take, in the order in which it takes them."""
         left = self.message_ids_left()
-        is_lost = left and self.next_message_id < self._first
-        return tuple(map(self._request, (self._first - 1, *left) if is_lost else left))
+        lost = [each for each in self._lost if each >= self.next_message_id] if left else []
+        return tuple(map(self._request, (*lost, *left)))
 
     def as_effects(self, requests: Iterable[bytes]) -> Iterator[SendIke]:
         """Requests, addressed."""

@@ -371,7 +371,7 @@ class Takeovers(Part):
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(attempt, now_ns=now_ns)
-        if self._is_served_here(record):
+        if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be here only once: see connections.py.
             self._served_here.append(record)
             self.failed(attempt, "its IKE_SA is here under another id", now_ns=now_ns)

@@ -180,10 +180,7 @@ class Newcomers(Part):
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
             return
-        attempt = self._coordinator.takeovers.get(record.client)
-        if attempt is not None and attempt.told:
-            # It may have obeyed us, unheard.
-            self._coordinator.leave_to(record, sender.gateway, found.version)
+        self._coordinator.leave_called_to(record.client, sender.gateway, found.version)
         self._coordinator.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
