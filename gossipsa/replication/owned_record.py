@@ -46,6 +46,8 @@ class Installed(msgspec.Struct, gc=False):
 
     found_ns: int | None = None
     """When it was adopted from an earlier boot of ours, if it was."""
+    found_expecting: SentRequest | None = None
+    """What the IKE daemon waited for then, if it had taken the client over: it may never have answered it."""
     is_lost: bool = False
     """True if neither of them serves it any more."""
     in_use: Mapping[int, NumberRange] = _NONE_IN_USE

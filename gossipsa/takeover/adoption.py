@@ -37,7 +37,7 @@ from gossipsa.replication.messages import (
 from gossipsa.replication.recall import Recall
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import CREATOR_CEILING
-from gossipsa.replication.sent_request import obeyed_later
+from gossipsa.replication.sent_request import SentRequest, obeyed_later
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
@@ -329,6 +329,11 @@ class Adoption(Part):
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
         owned = self._replicator.own(adopted, former=self._holders(record))
         owned.installed.found_ns = now_ns
+        ike_sa = record.state.ike_sa
+        if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
+            owned.installed.found_expecting = SentRequest(
+                spis=ike_sa.spis, message_id=ike_sa.message_id_responder
+            )
         self._outbox.report("client-adopted", client=record.client)
         self._outbox.do(RouteClient(client=record.client, state=record.state, present=True))
         if record.epoch.counter:
@@ -415,9 +420,9 @@ class Adoption(Part):
         return (*keepers, *(holder.gateway for holder in record.replicas))
 
     def _drop_everywhere(self, record: ClientRecord) -> None:
-        for holder in record.replicas:
-            if holder.gateway in self._keyring:
-                self._outbox.send(holder.gateway, DropRecords(versions=(RecordVersion.of(record),)))
+        for name in dict.fromkeys(self._holders(record)):
+            if name in self._keyring:
+                self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
 
 
 def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:

@@ -445,7 +445,9 @@ class Handovers(Part):
             if len(left) >= _UNTAKEN_MAX:
                 message_ids, end = left, earlier.end_message_id
             else:
-                message_ids = tuple(dict.fromkeys((*left, *message_ids)))
+                # What our IKE daemon has asked above those, the client cannot have taken.
+                asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
+                message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
         handover.redirect = self._used_message_ids.stay_here(
             owned.record, message_ids, earlier, was_called=handover.is_called
         )

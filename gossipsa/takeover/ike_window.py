@@ -47,7 +47,7 @@ from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis
-from gossipsa.replication.owned_record import IkeWindow
+from gossipsa.replication.owned_record import IkeWindow, OwnedRecord
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.takeover.part import Part, Shared
@@ -399,7 +399,7 @@ class IkeWindows(Part):
                 and is_authentic(data, ike_sa)
             ):
                 self._hear_answer(client, window, header.message_id, now_ns)
-        elif _is_ignored(header.message_id, ike_sa, window) and is_authentic(data, ike_sa):
+        elif self._is_ignored(client, header.message_id) and is_authentic(data, ike_sa):
             if window is None:
                 window = self._begin(client, ike_sa, now_ns)
             window.ignored = header.message_id
@@ -422,7 +422,10 @@ class IkeWindows(Part):
         owned = self._replicator.get(client)
         assert owned is not None
         window = owned.ike_window = IkeWindow(
-            ike_sa=ike_sa.spis, answered=ike_sa.message_id_initiator, told_ns=now_ns + _ANSWER_NS
+            ike_sa=ike_sa.spis,
+            answered=ike_sa.message_id_initiator,
+            expected=_expected_when_found(owned),
+            told_ns=now_ns + _ANSWER_NS,
         )
         return window
 
@@ -461,7 +464,7 @@ class IkeWindows(Part):
             ike_sa, window = self._find(client)
             if ike_sa is None or window is None or window.ignored is None:
                 continue
-            if not _is_ignored(window.ignored, ike_sa, window):
+            if not self._is_ignored(client, window.ignored):
                 continue
             if self._may_be_answered(client, window) or now_ns < window.told_ns:
                 self._ignored.set(client, now_ns + _ASKING_NS)
@@ -493,14 +496,20 @@ class IkeWindows(Part):
         ike_sa, window = owned.record.state.ike_sa, owned.ike_window
         return ike_sa, window if window is not None and window.ike_sa == ike_sa.spis else None
 
-
-def _is_ignored(message_id: int, ike_sa: IkeSa, window: IkeWindow | None) -> bool:
-    """True for a request that the IKE daemon does not take, and has no answer to."""
-    expected = ike_sa.message_id_responder
-    return message_id > expected or (
+    def _is_ignored(self, client: ClientId, message_id: int) -> bool:
+        """True for a request of an owned client that the IKE daemon does not take, and has no answer to."""
+        owned, (_, window) = self._replicator.get(client), self._find(client)
+        assert owned is not None
+        expected = owned.record.state.ike_sa.message_id_responder
+        by_record = window.expected if window is not None else _expected_when_found(owned)
         # The last one before it, if the answer was lost with the gateway that gave it.
-        message_id == expected - 1 and window is not None and window.expected == expected
-    )
+        return message_id > expected or (message_id == expected - 1 and by_record == expected)
+
+
+def _expected_when_found(owned: OwnedRecord) -> int | None:
+    """`IkeWindow.expected` of an earlier boot of ours, at most."""
+    found = owned.installed.found_expecting
+    return found.message_id if found is not None and found.spis == owned.record.state.ike_sa.spis else None
 
 
 def is_recent_request(header: Header, data: bytes, ike_sa: IkeSa) -> bool:
