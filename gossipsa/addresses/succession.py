@@ -20,6 +20,8 @@ from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
 from gossipsa.takeover.dead_gateways import IkeLiveness, IkeVerdict
 
 _WITNESSES = 2
+_QUESTIONS_A_VETO = 3
+"""An IKE daemon that answers is asked so often while one answer holds."""
 
 
 class Succession(Part):
@@ -102,6 +104,9 @@ class Succession(Part):
             if verdict is IkeVerdict.SILENT and not known.is_silent:
                 self._await_witnesses(known, now_ns)
             return
+        if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._turns.wait_ns(known)):
+            # Turns count from the end of a veto, which those before us may notice a question later.
+            known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _QUESTIONS_A_VETO
         # Where no gateway has died nobody waits, and nothing is gained by asking early.
         is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
@@ -117,8 +122,7 @@ class Succession(Part):
         return known.liveness.verdict(round_trip_ns=self._round_trip_ns(known.doubted), now_ns=now_ns)
 
     def _outbid_askers(self, known: ServiceAddress) -> None:
-        """All turns have come if the holder's IKE daemon outlived its gossipsa. The order holds all the same:
-        the first one is at the clients already."""
+        """They come after us, and were quicker. The order holds: the first one is at the clients already."""
         questions, known.questions = known.questions, {}
         known.promised = max((known.promised, *questions.values()))
         for name, epoch in questions.items():
