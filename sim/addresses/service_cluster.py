@@ -295,7 +295,7 @@ class ServiceCluster(Cluster):
     def note_question(self, gateway: str, data: bytes) -> None:
         """A gateway asks a client something, or answers it."""
         header = decode_header(data)
-        if not header.is_response and header.exchange is not ExchangeType.IKE_SA_INIT:
+        if not header.is_response and header.exchange != ExchangeType.IKE_SA_INIT:
             self._askers.setdefault((header.spi_i, header.message_id), set()).add(gateway)
 
     def _is_first_answer(self, host: Host, data: bytes) -> bool:
