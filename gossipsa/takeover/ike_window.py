@@ -174,7 +174,7 @@ class UsedMessageIds(Part):
         if known is not None:
             known.redirect.lead_to(message_ids.stop)
             return
-        redirect = self.stay_here(owned.record, message_ids[:1])
+        redirect = self.stay_here(owned.record, message_ids[:1], was_called=True)
         if redirect is not None:
             redirect.lead_to(message_ids.stop)
             if is_first_known:
