@@ -31,6 +31,7 @@ from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.conflict import Conflicts, has_heard
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.handover import Handovers
+from gossipsa.takeover.installing import message_ids_for
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.unheard_calls import FRESH_NS
@@ -90,7 +91,7 @@ class Connections(Part):
                     self._handovers.left_to_us(
                         owned.record.client,
                         Holder(record.owner, record.epoch.boot),
-                        next_message_id=record.state.ike_sa.message_id_initiator,
+                        next_message_id=min(message_ids_for(record, is_living=True) or (0,)),
                         now_ns=now_ns,
                     )
 
