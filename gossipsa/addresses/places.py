@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.addresses.address import ServiceAddress
+from gossipsa.addresses.messages import Reason
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.paths import Paths
 from gossipsa.addresses.states import OURS, State
@@ -64,7 +65,10 @@ class AddressPlaces(Part):
         )
 
     def _are_all_in_sight(self, address: IpAddress) -> bool:
-        """True if whoever has it too would have said so."""
+        """True if whoever has it too would have said so. Who began anew cannot tell who is missing."""
+        known = self._known[address]
+        if known.reason is Reason.FOUND and known.was_left_here:
+            return False
         return all(map(self._peers.is_alive, self._takers.able(address)))
 
     def is_served_here(self, address: IpAddress) -> bool:
