@@ -163,11 +163,11 @@ class ServiceCluster(Cluster):
         """Until when nobody changes his mind about an address."""
         self._served_by: dict[str, str] = {}
         """By client: the gateway that it answered last."""
-        self._askers: dict[tuple[bytes, int], set[str]] = {}
-        """By IKE_SA and message ID: the gateways that asked a client something."""
+        self._askers: dict[tuple[bytes, int, int], set[str]] = {}
+        """By IKE_SA, message ID and exchange: the gateways that asked a client something."""
         self._sent_ns: dict[tuple[str, str], int] = {}
         """By client and gateway: when it last sent to a service address there."""
-        self._answered: set[tuple[bytes, int]] = set()
+        self._answered: set[tuple[bytes, int, int]] = set()
         super().__init__(*arguments, **named)
 
     # Where addresses are.
@@ -296,7 +296,7 @@ class ServiceCluster(Cluster):
         """A gateway asks a client something, or answers it."""
         header = decode_header(data)
         if not header.is_response and header.exchange != ExchangeType.IKE_SA_INIT:
-            self._askers.setdefault((header.spi_i, header.message_id), set()).add(gateway)
+            self._askers.setdefault((header.spi_i, header.message_id, header.exchange), set()).add(gateway)
 
     def _is_first_answer(self, host: Host, data: bytes) -> bool:
         """True for an answer that goes to whoever asked. Others that hear it do not have the client, nor has
@@ -305,7 +305,7 @@ class ServiceCluster(Cluster):
             header = decode_header(data)
         except PeerError:
             return False
-        question = (header.spi_i, header.message_id)
+        question = (header.spi_i, header.message_id, header.exchange)
         is_asked = header.is_response and host.name in self._askers.get(question, ())
         if not is_asked or question in self._answered:
             return False
