@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import permutations
 
 from sim.checkers.checker import Checker, Patience
-from sim.checkers.servability import is_ignored
+from sim.checkers.servability import has_another_ike_sa, is_ignored
 from sim.cluster import Cluster
 from sim.network import MESH_TRAFFIC, Traffic
 from sim.observations import ClientConnected, ClientDismissed, ClientMoved, FaultInjected, Observation
@@ -47,15 +47,6 @@ class _PlannedMoves:
             move.destination,
         )
         return is_return or bool(self._drained & {move.source, move.destination})
-
-
-def _has_another_ike_sa(cluster: Cluster, move: ClientMoved) -> bool:
-    """True if a client has one that the gateway which it leaves never had: another one, which stood still,
-    has answered a rekey late."""
-    daemon = cluster.hosts[move.source].ike_daemon
-    state = cluster.clients[move.client].session.state
-    known = daemon.find_by_ike_sas(state) if daemon is not None else None
-    return known is not None and not known.session.knows(state.ike_sa.spis)
 
 
 class BystandersStay(Checker):
@@ -104,7 +95,7 @@ class BystandersStay(Checker):
         host = self.cluster.hosts[source]
         if not self.cluster.serves(host, client) or is_ignored(host, client):
             return
-        if self.now_ns - self._lossy_ns <= _QUESTIONS_NS or _has_another_ike_sa(self.cluster, observation):
+        if self.now_ns - self._lossy_ns <= _QUESTIONS_NS:
             return
         silent_ns = self.now_ns if self._is_silent(source) else self._silent_ns.get(source)
         if silent_ns is None or self.now_ns - silent_ns > _aftermath_ns(self.cluster):
@@ -196,7 +187,8 @@ class MovedOncePerFailure(Checker):
             source = observation.source
             reasons_ns = (self._impaired_ns.get(source), self._unheard_ns.get(observation.client))
             is_second = self._moved_to.get(observation.client) == source
-            is_lost = observation.client in self._lost or _has_another_ike_sa(self.cluster, observation)
+            client = self.cluster.clients[observation.client]
+            is_lost = client.name in self._lost or has_another_ike_sa(self.cluster.hosts[source], client)
             self._lost.discard(observation.client)
             self._moved_to[observation.client] = observation.destination
             came_ns = self._moved_ns.get(observation.client, 0)

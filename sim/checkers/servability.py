@@ -76,9 +76,17 @@ def is_ignored(own: Host, client: Client) -> bool:
     if known is None:
         return False
     if known.state.ike_sa.spis != state.ike_sa.spis:
-        return not known.session.knows(state.ike_sa.spis)
+        return has_another_ike_sa(own, client)
     # Its last request may be on its way.
     return known.state.ike_sa.message_id_responder < state.ike_sa.message_id_initiator - 1
+
+
+def has_another_ike_sa(own: Host, client: Client) -> bool:
+    """True if a client has one that its gateway never had: another one, which stood still, has answered a
+    rekey late."""
+    state = client.session.state
+    known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
+    return known is not None and not known.session.knows(state.ike_sa.spis)
 
 
 def _will_ask(client: Client) -> bool:
