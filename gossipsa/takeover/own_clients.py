@@ -56,6 +56,9 @@ class OwnClients(Part):
         if has_spoken(before.state, state):
             self._conflicts.hear(client, now_ns=now_ns)
             self._connections.spoke(owned, now_ns=now_ns)
+        elif before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator:
+            # Nobody has asked it for that: it has just connected, and charon tells of its IKE_SA first.
+            self._conflicts.hear(client, now_ns=now_ns)
         if owned.installed.unusable and _has_replaced(owned.installed.unusable, state):
             self._unblock(owned)
         known = {key.outbound_spi for key in before.keys}
@@ -128,7 +131,7 @@ class OwnClients(Part):
     def _connected(self, client: ClientId, state: ClientState, now_ns: int) -> None:
         owned = self._replicator.create(client, state)
         if not state.is_bare:
-            # Else it was there before us, and has said nothing yet.
+            # Else it may have been there before us, and have said nothing yet.
             self._conflicts.hear(client, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
         self._addresses.check(owned.record)

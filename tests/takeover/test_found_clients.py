@@ -2,11 +2,21 @@
 
 from __future__ import annotations
 
-import msgspec
+from random import Random
 
+import msgspec
+import pytest
+
+from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.messages import RecordVersion
-from gossipsa.takeover.unheard_calls import PATIENCE_NS
+from gossipsa.takeover.address_book import AddressBook
+from gossipsa.takeover.connections import Connections
+from gossipsa.takeover.handover import Handovers
+from gossipsa.takeover.numbers import RaisedCeilings
+from gossipsa.takeover.own_clients import OwnClients
+from gossipsa.takeover.unheard_calls import FRESH_NS, PATIENCE_NS
+from tests.client_states import make_client_state
 from tests.takeover.test_conflict import CLIENT, RIVAL, SPOKE_NS, Owner
 
 
@@ -16,6 +26,29 @@ def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked(
     connection = RecordVersion(client=ClientId(bytes([1]) * 16), epoch=RIVAL.epoch, sequence=1)
     rival = msgspec.structs.replace(RIVAL, connection=connection, is_same=True)
     assert not owner.meet(SPOKE_NS, rival)
-    owner.conflicts.tick(now_ns=SPOKE_NS + PATIENCE_NS)
+    owner.conflicts.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
     assert owner.conflicts.take_silent() == {}
     assert CLIENT not in owner.replicator
+
+
+@pytest.mark.parametrize(("asked", "is_heard"), [(0, True), (1, False)])
+def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked_for(asked, is_heard):
+    """Charon tells of the IKE_SA first, of one that connects as of one that is found and rekeyed."""
+    owner = Owner()
+    shared, parts = owner.shared, {"coordinator": owner.coordinator, "conflicts": owner.conflicts}
+    handovers = Handovers(
+        shared,
+        conflicts=owner.conflicts,
+        used_message_ids=owner.used_message_ids,
+        go_above=RaisedCeilings(shared).go_above_target,
+    )
+    connections = Connections(shared, handovers=handovers, **parts)
+    own = OwnClients(
+        shared, connections=connections, addresses=AddressBook(shared), backlog=Backlog(), **parts
+    )
+    client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
+    own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
+    whereabouts = owner.replicator.get(client).whereabouts
+    assert whereabouts.heard_ns is None
+    own.changed(client, state, now_ns=SPOKE_NS)
+    assert (whereabouts.heard_ns == SPOKE_NS) == is_heard
