@@ -493,7 +493,7 @@ class Clients:
         self._newcomers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._coordinator.gateway_restarted(name, now_ns=now_ns)
         self._called_owners.gateway_restarted(name, now_ns=now_ns)
-        self._handovers.gateway_lost(name, now_ns=now_ns)
+        self._handovers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._planned_moves.gateway_alive(name, now_ns=now_ns)
         self._addresses.gateway_restarted(name)
         self._kept_records.gateway_started(name, live=live)

@@ -171,6 +171,16 @@ class OwnedRecord(msgspec.Struct, gc=False):
         return bool(self.copies) and all(copy.acknowledged for copy in self.copies.values())
 
     @property
+    def is_asked(self) -> bool:
+        """True if the IKE daemon is known to wait for an answer of the client."""
+        window, ike_sa = self.ike_window, self.record.state.ike_sa
+        return (
+            window is not None
+            and window.ike_sa == ike_sa.spis
+            and ike_sa.message_id_initiator > window.answered
+        )
+
+    @property
     def remote(self) -> Endpoint:
         """Where the client hears us. One that has roamed is there before the IKE daemon knows: it may be
         waiting for an answer, or ignored."""

@@ -374,7 +374,7 @@ class Coordinator(Part):
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         attempt = self._attempt_of(client, epoch)
         if attempt is not None and attempt.state is State.ACTIVATING:
-            attempt.is_quiet = False
+            attempt.is_installed_late = False
         self._result(client, epoch, Event.INSTALLED, now_ns)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
@@ -393,9 +393,9 @@ class Coordinator(Part):
         self._result(client, epoch, Event.REMOVED, now_ns)
 
     def is_missing(self, client: ClientId, epoch: Epoch) -> bool:
-        """True if a client that was called before it was installed has answered, and is not installed yet."""
+        """True if a client has answered, and is not installed yet, or not yet anew."""
         attempt = self._attempt_of(client, epoch)
-        return attempt is not None and attempt.is_quiet and attempt.state is State.ACTIVATING
+        return attempt is not None and attempt.is_installed_late and attempt.state is State.ACTIVATING
 
     def failed(self, client: ClientId, epoch: Epoch, reason: str, *, now_ns: int) -> None:
         """Something that may have been for a takeover of ours could not be done."""

@@ -67,6 +67,8 @@ _UNTAKEN_MAX = 8
 """A client that has yet to take more requests is called by no further ones."""
 _TARGET_PATIENCE_NS = 60_000 * _MS
 """Longer than any redirect of a target lasts, with the default settings."""
+_UNOFFERED_NS = 5_000 * _MS
+"""So long a target has to get the record: meanwhile the client takes no request of our IKE daemon."""
 _DUE_AT_ONCE = 64
 _LEAVING_NS = 2_000 * _MS
 """Longer than a target takes from the client's answer until it serves."""
@@ -80,7 +82,7 @@ class _Handover(msgspec.Struct):
     state: HandoverState = HandoverState.WAITING
     epoch: Epoch | None = None
     """As offered."""
-    deadline_ns: int = 0
+    began_ns: int = 0
     is_called: bool = True
     """False if the target never told the client to come, on this IKE_SA."""
     is_reserved: bool = False
@@ -173,6 +175,14 @@ class Handovers(Part):
             if handover.target.gateway == name:
                 self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
         self._called_away.taker_lost(name, now_ns=now_ns)
+
+    def gateway_restarted(self, gateway: Holder, *, now_ns: int) -> None:
+        """Its earlier boot may have called back clients that were taken from it, and died before anybody
+        heard of that. Those are called that leave our IKE daemon without an answer."""
+        self.gateway_lost(gateway.gateway, now_ns=now_ns)
+        for owned in self._replicator.owned():
+            if owned.is_asked and gateway.gateway in owned.record.former_owners:
+                self.left_to_us(owned.record.client, gateway, now_ns=now_ns)
 
     def hear_answers(self, sender: Holder, message: AnswerOffers, *, now_ns: int) -> None:
         for answer in message.answers:
@@ -325,8 +335,10 @@ class Handovers(Part):
                 self._forget(handover)
             elif handover.state is HandoverState.RECALLING:
                 self._send_redirect(handover, now_ns)
-            elif now_ns >= handover.deadline_ns:
+            elif now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
                 self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
+            elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
+                self._fire(handover, HandoverEvent.REFUSED, now_ns)
             else:
                 self._offer(handover, now_ns)
 
@@ -395,7 +407,7 @@ class Handovers(Part):
             self._timers.cancel(handover.client)
             match after:
                 case HandoverState.OFFERED:
-                    handover.deadline_ns = now_ns + _TARGET_PATIENCE_NS
+                    handover.began_ns = now_ns
                     if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
                         known = owned.record.state.ike_sa.message_id_initiator
                         handover.reserved = self._used_message_ids.reserve(handover.client)
@@ -403,7 +415,7 @@ class Handovers(Part):
                         handover.is_reserved = owned.record.state.ike_sa.message_id_initiator == known
                     self._offer(handover, now_ns)
                 case HandoverState.MOVING:
-                    self._timers.set(handover.client, handover.deadline_ns)
+                    self._timers.set(handover.client, handover.began_ns + _TARGET_PATIENCE_NS)
                 case HandoverState.RECALLING:
                     self._recall(handover, owned, event, now_ns)
                 case HandoverState.KEPT:
@@ -508,7 +520,9 @@ class Handovers(Part):
         if event is not HandoverEvent.CANCELLED:
             owned.whereabouts.stayed_ns = now_ns
         if redirect is not None:
-            owned.whereabouts.called_ns = now_ns
+            if handover.is_called or event is HandoverEvent.ANSWERED:
+                # Else it was not looked for under the message IDs that another gateway's call leaves.
+                owned.whereabouts.called_ns = now_ns
             if event is HandoverEvent.ANSWERED:
                 kept = self._conflicts.overtake(
                     owned,

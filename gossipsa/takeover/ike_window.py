@@ -354,7 +354,16 @@ class IkeWindows(Part):
 
     def asks(self, client: ClientId, *, now_ns: int) -> None:
         """The IKE daemon is about to ask a client something, and will tell us later."""
-        _, window = self._find(client)
+        owned, (ike_sa, window) = self._replicator.get(client), self._find(client)
+        if (
+            window is None
+            and ike_sa is not None
+            and owned is not None
+            and _expected_when_found(owned) is not None
+        ):
+            # An earlier boot may have known of a request that the client has missed.
+            window = self._begin(client, ike_sa, now_ns)
+            window.first_asked = ike_sa.message_id_initiator or None
         if window is not None:
             window.told_ns = now_ns + _ASKING_NS
 
@@ -466,7 +475,7 @@ class IkeWindows(Part):
                 continue
             if not self._is_ignored(client, window.ignored):
                 continue
-            if self._may_be_answered(client, window) or now_ns < window.told_ns:
+            if self._may_be_answered(client) or now_ns < window.told_ns:
                 self._ignored.set(client, now_ns + _ASKING_NS)
                 continue
             is_repeated = window.ignored < ike_sa.message_id_responder
@@ -477,13 +486,12 @@ class IkeWindows(Part):
         owned = self._replicator.get(client)
         return owned is not None and owned.whereabouts.contest is not None
 
-    def _may_be_answered(self, client: ClientId, window: IkeWindow) -> bool:
+    def _may_be_answered(self, client: ClientId) -> bool:
         """True if the IKE daemon waits for an answer that can come. It asks a client that has roamed where
         that is no more, until it takes the client's own requests."""
         owned = self._replicator.get(client)
         assert owned is not None
-        ike_sa = owned.record.state.ike_sa
-        return ike_sa.message_id_initiator > window.answered and owned.remote == ike_sa.remote
+        return owned.is_asked and owned.remote == owned.record.state.ike_sa.remote
 
     def next_deadline_ns(self) -> int | None:
         return earliest(self._unanswered.next_deadline_ns(), self._ignored.next_deadline_ns())

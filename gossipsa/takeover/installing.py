@@ -80,6 +80,7 @@ class ProvisionalInstall(Part):
                 self._outbox.do(
                     RemoveClient(client=attempt.client, epoch=attempt.epoch, state=attempt.installed)
                 )
+            attempt.is_installed_late = True
             self._put_in(attempt, record, state)
 
     def _rekeyed(self, attempt: Attempt, record: ClientRecord, newest: ClientRecord) -> ClientRecord:

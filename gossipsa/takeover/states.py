@@ -279,6 +279,8 @@ class Attempt(msgspec.Struct, eq=False):
     is_quiet: bool = False
     """True if nothing is installed before the client answers: another connection of the same peer is
     served here, and what belongs to that must not be blocked."""
+    is_installed_late: bool = False
+    """True from its answer until IKE daemon and kernel have it, if they had nothing, or something else."""
     failure: str = ""
     """Why it could not be installed when that was last tried, if it could not."""
     lost_by_ike_daemon: bool = False
