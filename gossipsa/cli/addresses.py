@@ -35,8 +35,8 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         choices=_ACTIONS,
         default="list",
         help="rehearse: say what a move would do; move: to another gateway, with its clients; pin: keep it "
-        "where it is as long as that gateway lives; unpin: undo that; boot: take those that belong here and "
-        "at which nobody answers, without the daemon. Default: list",
+        "where it is until that gateway dies or gossipsa starts anew there; unpin: undo that; boot: take "
+        "those that belong here and at which nobody answers, without the daemon. Default: list",
     )
     parser.add_argument("address", nargs="?", metavar="ADDRESS", help="one that this gateway holds")
     parser.add_argument("--to", metavar="GATEWAY", default="", help="of a move; default: the first taker")
@@ -60,7 +60,11 @@ def _addresses(options: argparse.Namespace) -> None:
     status = _find(known, options.address)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
-        stays = "stays here as long as this gateway lives" if options.action == "pin" else "may move by plan"
+        stays = (
+            "stays here until this gateway dies or gossipsa starts anew"
+            if options.action == "pin"
+            else "may move by plan"
+        )
         print(f"{status.address} {stays}")
         return
     to = options.to or next(iter(status.takers), "")
