@@ -20,6 +20,11 @@ class TestPartition:
     def test_clients_whose_packets_go_to_the_new_gateway_are_carried(self, findings: Findings) -> None:
         assert max(findings["silences_s"].values()) < _SILENCE_S
 
+    def test_clients_whose_packets_went_back_go_on_once_all_see_each_other(self, findings: Findings) -> None:
+        """The old gateway gives the address up, and the taker tells the router once more."""
+        assert findings["served_after_going_back"] == sorted(findings["clients"])
+        assert max(findings["silences_after_going_back_s"].values()) < _SILENCE_S
+
     def test_clients_whose_packets_go_to_the_old_gateway_stay_there(self, findings: Findings) -> None:
         """The other one asks them nothing under their keys: the old one would give them up for the answer."""
         assert max(findings["silences_of_stayers_s"].values()) < _SILENCE_S / 2
