@@ -47,6 +47,10 @@ class TestThereAndBack:
     def test_a_gateway_that_boots_with_the_address_leaves_it_to_the_taker(self, findings: Findings) -> None:
         assert findings["holders_when_back"] == [findings["taker"]]
 
+    def test_no_charon_tells_its_clients_of_addresses_that_come_and_go(self, findings: Findings) -> None:
+        """With `roam_events` it does: they may choose one that is about to be another gateway's."""
+        assert findings["address_updates"] == 0
+
     def test_clients_go_on_both_times(self, findings: Findings) -> None:
         clients = sorted(findings["clients"])
         assert findings["receiving"] == findings["receiving_again"] == clients

@@ -14,6 +14,8 @@ _SETTLE_S = 3.0
 _REKEY_TIMEOUT_S = 20.0
 _CLIENTS = 4
 _COPIES = 2
+_ADDRESS_UPDATE = "sending address list update"
+"""What a charon logs that follows the addresses of its host."""
 _BEHIND_A_NAT = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
 
 
@@ -84,6 +86,9 @@ def address_there_and_back(results: Path) -> dict[str, Any]:
             "holders": lab.address_holders("a"),
             "silences_s": silences,
             "planned_silences_s": planned,
+            "address_updates": sum(
+                charon.log.read_text().count(_ADDRESS_UPDATE) for charon in lab.gateways.values()
+            ),
             "rekeyed_by_taker": sorted(rekeyed_by_taker),
             "rekeyed_children": sorted(rekeyed_children),
             "rekeyed_ike": sorted(rekeyed_ike),
