@@ -365,7 +365,9 @@ async def test_client_without_its_interface_is_refused_before_it_is_called() -> 
 
     (answer,) = await bench.installer.install([install_of(client, state)])
 
-    assert answer == ClientFailed(client=client, epoch=EPOCH, reason="no-interface: for the test")
+    assert isinstance(answer, ClientFailed)
+    assert (answer.client, answer.epoch, answer.reason) == (client, EPOCH, "no-interface: for the test")
+    assert [entry.inbound_spi for entry in answer.counters] == [child.inbound_spi for child in state.children]
     assert bench.sad.sas() == ()
     assert bench.backends.blocks_held() == 0
     assert bench.escaped(state) == []
