@@ -252,7 +252,8 @@ class Conflicts(Part):
         Args:
             is_certain: the client is there; else it is called, in case that it says nothing here or there.
         """
-        if not is_certain:
+        # It may yet obey a call of ours that is on its way.
+        if not is_certain or owned.record.first_untaken is not None:
             self._coordinator.leave_to(owned.record, successor.gateway, successor.connection)
         if self.disown(owned, successor, now_ns=now_ns):
             self.take_out(owned.record.client)

@@ -343,6 +343,9 @@ class Coordinator(Part):
         known = connection or record
         # On the IKE_SA of another connection we have sent it nothing.
         next_message_id = 0 if connection is not None else record.state.ike_sa.message_id_initiator
+        untaken = record.first_untaken
+        if connection is None and untaken is not None and untaken.spis == record.state.ike_sa.spis:
+            next_message_id = untaken.message_id
         self._messages.answer_offer(
             owner, known.client, known.epoch, OfferOutcome.GAVE_UP, next_message_id=next_message_id
         )

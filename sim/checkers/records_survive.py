@@ -139,7 +139,7 @@ class RecordsSurvive(Checker):
             self._safe[client] = _Safe(entry.client, version, kept, self.now_ns)
         elif known is not None and owner in known.holders:
             # Others have it now, and copies beyond k are given up.
-            present = [name for name in entry.replicas if name in holders]
+            present = [name for name in entry.replicas if name in holders and name not in self._emptied]
             kept = {name: boots[name] for name in present if _version(holders[name]) >= known.version}
             if len(kept) >= self.cluster.settings.replication.replicas:
                 known.holders = kept | {owner: boots[owner]}

@@ -18,7 +18,8 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
     if cluster.serves(own, client) and not own.is_paused:
         has_ike_sa = _share_ike_sa(own, client)
         is_known = has_ike_sa or any(_is_in_step(client, record) for record in holders.values())
-        is_able = is_known and _share_sas(own, client) and (has_ike_sa or _is_heard(own, client))
+        can_rekey = has_ike_sa and own.ike_daemon is not None and own.ike_daemon.serves(client.name)
+        is_able = is_known and _share_sas(own, client) and (can_rekey or _is_heard(own, client))
         return (
             [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
         )
