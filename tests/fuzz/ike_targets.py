@@ -8,7 +8,7 @@ from functools import partial
 from random import Random
 
 from gossipsa.errors import PeerError
-from gossipsa.identifiers import Secret
+from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import HEADER_BYTES, MESSAGE_BYTES_MAX, decode_header
 from gossipsa.ikev2.keymat import IkeKeys
@@ -94,6 +94,10 @@ def _messages_of_clients() -> Iterator[Target]:
     def hear_at_taker(data: bytes) -> None:
         taker.windows.has(CLIENT)
         taker.hear(data, data)
+        # From two places in turn: one at which the client is known already is not looked at.
+        known = taker.state.ike_sa.remote
+        for source in (Endpoint(known.address, known.port + 1), known):
+            taker.windows.hear_from(CLIENT, peek_header(data), data, source, now_ns=SPOKE_NS)
 
     def hear_at_keeper(data: bytes) -> None:
         keeper.hear_data(data)
@@ -105,9 +109,9 @@ def _messages_of_clients() -> Iterator[Target]:
         restart.windows.hear(CLIENT, peek_header(data), data, now_ns=SPOKE_NS)
 
     for name, run, ike_sa, is_response, hears in (
-        ("ike-ahead", hear_at_taker, taker.state.ike_sa, False, IkeWindows.hear),
-        ("ike-astray", hear_at_keeper, keeper.state.ike_sa, False, StrayClients.hear),
-        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, IkeWindows.hear),
+        ("ike-ahead", hear_at_taker, taker.state.ike_sa, False, (IkeWindows.hear, IkeWindows.hear_from)),
+        ("ike-astray", hear_at_keeper, keeper.state.ike_sa, False, (StrayClients.hear,)),
+        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (IkeWindows.hear,)),
     ):
         yield Target(
             name=name,
@@ -118,7 +122,7 @@ def _messages_of_clients() -> Iterator[Target]:
                 for message_id in range(EXPECTED - 1, EXPECTED + 3)
             ),
             input_bytes_max=MESSAGE_BYTES_MAX,
-            covers=(name_of(hears),),
+            covers=tuple(map(name_of, hears)),
         )
 
 

@@ -29,11 +29,10 @@ BOUNDS = {
     "Fitness.to_look_at": PARTS_MAX,
     "RecordStore.records": PARTS_MAX,
     "RecordStore.of_owner[]": PARTS_MAX,
-    "RecordStore.of_address": PARTS_MAX,
-    "RecordStore.of_address[]": PARTS_MAX,
+    "ClientIndex.clients": PARTS_MAX,
+    "ClientIndex.clients[]": PARTS_MAX,
     # Takeovers are of records in the store.
     "Takeovers.attempts": PARTS_MAX,
-    "Takeovers.by_spis": PARTS_MAX,
     "Timers.deadlines": PARTS_MAX,
     "Timers.heap": 64 + 4 * PARTS_MAX,
     "LaneLedger.books": PARTS_MAX,

@@ -32,7 +32,7 @@ DECODER: Decoder[ClientRecord] = Decoder(ClientRecord)
 
 MADE_WHEN_NEEDED = {
     "RecordStore.of_owner[]",
-    "RecordStore.of_address[]",
+    "ClientIndex.clients[]",
     "Drops.versions[]",
     "Attempt.ranges",
 }
