@@ -35,6 +35,11 @@ class ClientIndex(Generic[K]):
         """The clients that have a key, in the order in which they got it."""
         return self._clients.get(key, ())
 
+    def latest(self, key: K) -> ClientId | None:
+        """The client that got a key last."""
+        clients = self._clients.get(key)
+        return clients[-1] if clients else None
+
     def with_any(self, keys: Iterable[K]) -> tuple[ClientId, ...]:
         """The clients that have one of these keys, each once."""
         clients: dict[ClientId, None] = {}

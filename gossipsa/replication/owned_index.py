@@ -36,11 +36,11 @@ class OwnedIndex:
 
     def with_ike_sa(self, spis: IkeSpis) -> ClientId | None:
         """The client that has an IKE_SA, or has CHILD_SAs that were made under it."""
-        return _last(self._by_ike_sa.of(spis.responder))
+        return self._by_ike_sa.latest(spis.responder)
 
     def with_inbound_spi(self, spi: int) -> ClientId | None:
         """Inbound SPIs are chosen on the gateway's side and unique here; outbound ones may repeat."""
-        return _last(self._by_inbound_spi.of(spi))
+        return self._by_inbound_spi.latest(spi)
 
     def with_any_address(self, addresses: Iterable[IpAddress]) -> tuple[ClientId, ...]:
         """The clients that have one of these virtual addresses, each once."""
@@ -62,10 +62,6 @@ class OwnedIndex:
         is here of the same peer has to be looked at."""
         came, self._came = tuple(self._came), {}
         return came
-
-
-def _last(clients: tuple[ClientId, ...]) -> ClientId | None:
-    return clients[-1] if clients else None
 
 
 def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:

@@ -121,8 +121,8 @@ class RecordStore:
 
     def of_ike_sa(self, spis: IkeSpis) -> ClientRecord | None:
         """The record of the client that has an IKE_SA now; of two, the one that came later."""
-        clients = self._of_ike_sa.of(spis.responder)
-        record = self.get(clients[-1]) if clients else None
+        client = self._of_ike_sa.latest(spis.responder)
+        record = self.get(client) if client is not None else None
         return record if record is not None and record.state.ike_sa.spis == spis else None
 
     def has_room(self, record: ClientRecord) -> bool:
