@@ -58,8 +58,9 @@ def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
     """
     # Whoever reloads what has only just read its configuration, or is about to end, misses nothing.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    # With a watchdog: a daemon that hangs says where, as SIGABRT ends it.
-    faulthandler.enable()
+    # With a watchdog: a daemon that hangs says where, as SIGABRT ends it. The kernel gives that to the loop's
+    # thread if it can. The others run on meanwhile: to walk their stacks ends in SIGSEGV now and then.
+    faulthandler.enable(all_threads=False)
     inherited = inherited_sockets(os.environ, pid=addressee(os.environ) if replaces else os.getpid())
     refused = harden_process()
     freeze_survivors()
