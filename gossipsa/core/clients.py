@@ -402,7 +402,7 @@ class Clients:
             case takeover.OfferClients():
                 self._kept_records.hear_offers(sender, message, willing=not self._is_draining, now_ns=now_ns)
             case takeover.AnswerOffers():
-                self._handovers.hear_answers(sender, message, now_ns=now_ns)
+                self._handovers.hear_answers(sender, self._adoption.by_present_ids(message), now_ns=now_ns)
             case takeover.TellOfCalls():
                 self._adoption.hear_of_calls(sender)
             case takeover.HoldAddresses():

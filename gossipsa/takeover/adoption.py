@@ -44,6 +44,7 @@ from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.ike_window import UsedMessageIds
 from gossipsa.takeover.messages import (
     AnnounceOwnership,
+    AnswerOffers,
     Claim,
     CloseWindows,
     OfferClients,
@@ -53,6 +54,7 @@ from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.own_clients import OwnClients
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.unheard_calls import remember
 from gossipsa.wire.keyring import Keyring
 
 LOOKED_AT_AT_ONCE = 4_096
@@ -102,6 +104,8 @@ class Adoption(Part):
         """Clients that nothing serves, here or elsewhere."""
         self._callers: dict[Holder, tuple[ClientId, ...]] = {}
         """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
+        self._present_ids: dict[ClientId, ClientId] = {}
+        """Of clients whose records came too late, by the ids of those."""
         self._released_at: dict[IpAddress, tuple[Holder, ...]] = {}
 
     @property
@@ -233,6 +237,14 @@ class Adoption(Part):
             for client in lost or found:
                 yield caller, client
 
+    def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
+        """A taker tells of its call by the id that its copy has."""
+        answers = (
+            msgspec.structs.replace(each, client=self._present_ids.get(each.client, each.client))
+            for each in message.answers
+        )
+        return AnswerOffers(answers=tuple(answers))
+
     def lost(self, client: ClientId, epoch: Epoch, *, is_here: bool = False) -> None:
         """Nothing here serves a client that is ours: whoever has a copy of its record takes it over.
 
@@ -304,10 +316,14 @@ class Adoption(Part):
             if self._is_accounted_for(record.client):
                 taken.append(record)
                 continue
-            if any(owned.installed.found_ns is None for owned in self._connections.served_here(record)):
+            served = tuple(self._connections.served_here(record))
+            if any(owned.installed.found_ns is None for owned in served):
                 # The IKE daemon told of the client before its record came, and so it became a new one; or it
                 # has connected anew.
                 self._drop_everywhere(record)
+                for owned in served:
+                    if owned.record.state.shares_ike_sa(record.state):
+                        remember(self._present_ids, record.client, owned.record.client)
                 continue
             self._recalled[record.client] = record
             self._unasked.append((record.client, record.state))

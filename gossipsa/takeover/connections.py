@@ -149,7 +149,11 @@ class Connections(Part):
             # What it took the place of was seen when it was made.
             return
         predecessors = self._rivals_of(record)
-        is_newest = known is None or not predecessors or has_spoken(known.unpack().state, record.state)
+        if known is None:
+            # New here need not be new: its owner may be asking in vain whether the client is there still.
+            is_newest = record.first_untaken is None
+        else:
+            is_newest = not predecessors or has_spoken(known.unpack().state, record.state)
         for old in predecessors:
             if old.owner == record.owner:
                 # Its IKE daemon knows both.

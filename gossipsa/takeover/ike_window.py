@@ -158,8 +158,18 @@ class UsedMessageIds(Part):
         owned = self._replicator.get(client)
         assert owned is not None
         ike_sa, first = owned.record.state.ike_sa, owned.record.first_untaken
-        if first is not None and first.spis == ike_sa.spis and first.message_id < ike_sa.message_id_initiator:
-            self.fill(client, range(first.message_id, ike_sa.message_id_initiator), now_ns=now_ns)
+        known = ike_sa.message_id_initiator
+        if first is None or first.spis != ike_sa.spis or first.message_id >= known:
+            return
+        end = known
+        if known > first.message_id + RESERVED:
+            # The last one may be a request of the IKE daemon's own, which must not hear the answer to one of
+            # ours. If it is not, the next one of the IKE daemon goes unanswered, and it is made up for then.
+            end -= 1
+            owned.ike_window = IkeWindow(
+                ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=_expected_when_found(owned)
+            )
+        self.fill(client, range(first.message_id, end), now_ns=now_ns)
 
     def fill(
         self, client: ClientId, message_ids: range, *, is_first_known: bool = False, now_ns: int
