@@ -1,5 +1,5 @@
 """What a gateway keeps over restarts: the newest trust list, where members of the mesh were reached, whose
-clients it has told to come, and whether it is being drained.
+clients it has told to come, which service addresses are pinned, and whether it is being drained.
 
 Nothing in it is secret, and nothing is needed: without it a gateway starts with what its configuration names.
 """
@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
+from ipaddress import ip_address
 from pathlib import Path
 from typing import TypeVar
 
 from gossipsa.config_table import parse_endpoint
 from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
 from gossipsa.key_files import (
     identity_text,
     read_identities,
@@ -34,12 +35,14 @@ Item = TypeVar("Item")
 TRUST_FILE = "trust"
 MEMBERS_FILE = "members"
 CALLED_FILE = "called"
+PINNED_FILE = "pinned"
 IDENTITIES_FILE = "identities"
 FORMAT_FILE = "format"
 """Tells what the directory is, and of which format its lists are; the first release passes it over."""
 DRAINED_FILE = "drained"
 """Empty: that it is there says all, and a full disk may still have room for it."""
 _FORMAT = f"{TextKind.STATE.value}:\nWhat gossipsa learnt. Nothing in it is secret, and nothing is needed.\n"
+_PINS_MAX = 1_024
 _BYTES_MAX = 64 << 10
 """Of a list: what is longer was not written by us."""
 
@@ -84,6 +87,11 @@ def read_called_owners(directory: Path) -> tuple[Holder, ...]:
     return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
 
 
+def read_pins(directory: Path) -> tuple[IpAddress, ...]:
+    """Service addresses that the operator had pinned here; a list that cannot be read is left out."""
+    return _read_list(directory / PINNED_FILE, ip_address, _PINS_MAX)
+
+
 def is_drained(directory: Path) -> bool:
     """True if the operator had the gateway drained, and not used again."""
     try:
@@ -112,6 +120,11 @@ def write_called_owners(directory: Path, owners: Iterable[Holder]) -> None:
     """Keeps whose clients were told to come. Raises OSError; then what was kept before is still there."""
     lines = [f"{owner.boot.hex()} {owner.gateway}\n" for owner in owners]
     _put(directory / CALLED_FILE, "".join(lines).encode())
+
+
+def write_pins(directory: Path, addresses: Iterable[IpAddress]) -> None:
+    """Keeps which addresses are pinned. Raises OSError; then what was kept before is still there."""
+    _put(directory / PINNED_FILE, "".join(f"{address}\n" for address in addresses).encode())
 
 
 def write_drained(directory: Path, *, draining: bool) -> None:

@@ -40,7 +40,7 @@ from gossipsa.addresses.status import AddressStatus
 from gossipsa.addresses.succession import Succession
 from gossipsa.addresses.takers import Takers
 from gossipsa.addresses.turns import Turns
-from gossipsa.core.effects import LeaveAddress, TakeAddress
+from gossipsa.core.effects import LeaveAddress, RememberPins, TakeAddress
 from gossipsa.core.inputs import (
     AddressAction,
     AddressesThere,
@@ -199,6 +199,13 @@ class ServiceAddresses(Part):
                 self._has_looked = True
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
+                for address in event.pinned:
+                    # A pin ends with its gateway: the address has to have stayed here all the time.
+                    known = self._known.get(address)
+                    if known is not None:
+                        known.is_pinned = known.was_left_here
+                if event.pinned:
+                    self._remember_pins()
             case AddressTaken(address=address):
                 self._fire(self._known.meet(address), Event.TAKEN, now_ns)
             case AddressLeft(address=address):
@@ -299,7 +306,11 @@ class ServiceAddresses(Part):
                 self.pass_on(known.address, takers[0], now_ns=now_ns)
         else:
             known.is_pinned = request.action is AddressAction.PIN
+            self._remember_pins()
             self._news.changed()
+
+    def _remember_pins(self) -> None:
+        self._outbox.do(RememberPins(addresses=tuple(each.address for each in self._known if each.is_pinned)))
 
     def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int) -> None:
         """Gives an address that is here to another gateway, with its clients."""
@@ -345,6 +356,9 @@ class ServiceAddresses(Part):
             case State.HELD:
                 self._hold(known, event, now_ns)
             case State.LEAVING:
+                if known.is_pinned:
+                    known.is_pinned = False
+                    self._remember_pins()
                 self._news.changed()
                 self.paths.address_left(known.address)
                 self._outbox.do(LeaveAddress(address=known.address))

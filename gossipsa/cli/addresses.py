@@ -35,7 +35,7 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         choices=_ACTIONS,
         default="list",
         help="rehearse: say what a move would do; move: to another gateway, with its clients; pin: keep it "
-        "where it is until that gateway dies or gossipsa starts anew there; unpin: undo that; boot: take "
+        "where it is until that gateway dies; unpin: undo that; boot: take "
         "those that belong here and at which nobody answers, without the daemon. Default: list",
     )
     parser.add_argument("address", nargs="?", metavar="ADDRESS", help="one that this gateway holds")
@@ -60,11 +60,7 @@ def _addresses(options: argparse.Namespace) -> None:
     status = _find(known, options.address)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
-        stays = (
-            "stays here until this gateway dies or gossipsa starts anew"
-            if options.action == "pin"
-            else "may move by plan"
-        )
+        stays = "stays here until this gateway dies" if options.action == "pin" else "may move by plan"
         print(f"{status.address} {stays}")
         return
     to = options.to or next(iter(status.takers), "")

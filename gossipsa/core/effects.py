@@ -59,6 +59,12 @@ class RememberCalledOwners(Effect, frozen=True):
     owners: tuple[Holder, ...]
 
 
+class RememberPins(Effect, frozen=True):
+    """Keep which service addresses the operator has pinned here over restarts, in place of those before."""
+
+    addresses: tuple[IpAddress, ...]
+
+
 class ProbeIke(Effect, frozen=True):
     """Ask a gateway's IKE port for a sign of life; an answer becomes IkeProbeAnswered."""
 

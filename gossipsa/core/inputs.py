@@ -186,6 +186,8 @@ class AddressesThere(AddressInput, frozen=True):
     addresses: tuple[IpAddress, ...]
     counters: tuple[int, ...]
     """Of the epochs under which it took them, in the same order; 0 where it does not know."""
+    pinned: tuple[IpAddress, ...] = ()
+    """As `RememberPins` had them last."""
 
 
 class AddressAction(Enum):

@@ -37,6 +37,7 @@ class AddressHolder:
         fixed: the gateway's own ones, which never move.
         tell: takes inputs for the core; may wait.
         packets: hears clients that are waited for.
+        pinned: by the operator, at an earlier boot.
     """
 
     def __init__(
@@ -48,7 +49,9 @@ class AddressHolder:
         fixed: Callable[[], frozenset[IpAddress]],
         tell: Callable[[Input], Awaitable[None]],
         packets: ClientPackets | None = None,
+        pinned: tuple[IpAddress, ...] = (),
     ) -> None:
+        self._pinned = pinned
         self._means = means
         self._packets = packets
         self._settings = settings
@@ -74,8 +77,11 @@ class AddressHolder:
         """Carry out until cancelled."""
         found = {placed.address: placed.counter for placed in await self._find_there()}
         for address, counter in found.items():
-            self._held[address] = TakeAddress(address=address, epoch=Epoch(counter, _EARLIER_BOOT))
-        await self._tell(AddressesThere(addresses=tuple(found), counters=tuple(found.values())))
+            # As the core counts one that somebody else added.
+            self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
+        await self._tell(
+            AddressesThere(addresses=tuple(found), counters=tuple(found.values()), pinned=self._pinned)
+        )
         async with trio.open_nursery() as nursery:
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)

@@ -23,6 +23,7 @@ from gossipsa.daemon.mesh_address import MeshAddress
 from gossipsa.daemon.own_addresses import OwnAddresses
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import GatewayName, IpAddress
+from gossipsa.state_files import read_pins
 
 
 class AddressWatch:
@@ -106,6 +107,7 @@ class AddressWatch:
             fixed=lambda: frozenset((gateway.mesh_endpoint.address, *gateway.ike_addresses)),
             tell=self._tell,
             packets=ClientPackets(self._tell),
+            pinned=read_pins(configuration.state_directory),
         )
 
     def look_again(self) -> None:

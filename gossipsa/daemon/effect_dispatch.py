@@ -17,6 +17,7 @@ from gossipsa.core.effects import (
     ProbeIke,
     RememberCalledOwners,
     RememberMembers,
+    RememberPins,
     RememberTrust,
     RemoveClient,
     Report,
@@ -86,7 +87,13 @@ class EffectDispatch:
                     self._streams.open(to, destination)
                 case CloseStream(to=to):
                     self._streams.close(to)
-                case RememberTrust() | RememberMembers() | RememberCalledOwners() | RememberIdentities():
+                case (
+                    RememberTrust()
+                    | RememberMembers()
+                    | RememberCalledOwners()
+                    | RememberPins()
+                    | RememberIdentities()
+                ):
                     self._state.keep(effect)
                 case SendIke():
                     self._ike_messages.send(effect)

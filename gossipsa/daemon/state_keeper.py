@@ -8,7 +8,7 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberTrust, Report
+from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberPins, RememberTrust, Report
 from gossipsa.core.inputs import DrainRequested
 from gossipsa.errors import ConfigurationError
 from gossipsa.mesh.renewed_identities import RememberIdentities
@@ -17,10 +17,18 @@ from gossipsa.state_files import (
     write_drained,
     write_identities,
     write_members,
+    write_pins,
     write_trust_list,
 )
 
-Remembered = RememberTrust | RememberMembers | RememberCalledOwners | RememberIdentities | DrainRequested
+Remembered = (
+    RememberTrust
+    | RememberMembers
+    | RememberCalledOwners
+    | RememberPins
+    | RememberIdentities
+    | DrainRequested
+)
 
 _RETRY_S = 30.0
 _PATIENCE_S = 5.0
@@ -102,6 +110,8 @@ class StateKeeper:
                 write_members(self._directory, endpoints)
             case RememberCalledOwners(owners=owners):
                 write_called_owners(self._directory, owners)
+            case RememberPins(addresses=addresses):
+                write_pins(self._directory, addresses)
             case RememberIdentities(identities=identities):
                 write_identities(self._directory, identities)
             case DrainRequested(draining=draining):

@@ -13,7 +13,7 @@ from typing import cast
 from gossipsa.addresses.messages import AddressMessage
 from gossipsa.addresses.service_addresses import ServiceAddresses
 from gossipsa.addresses.states import State
-from gossipsa.core.effects import AddressEffect, LeaveAddress, ProbeIke, Report, TakeAddress
+from gossipsa.core.effects import AddressEffect, LeaveAddress, ProbeIke, RememberPins, Report, TakeAddress
 from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressInput, AddressLeft, AddressTaken
 from gossipsa.core.outbox import Outbox
 from gossipsa.core.settings import AddressSettings, GatewaySettings, TakeoverSettings
@@ -46,6 +46,7 @@ class Host:
         self.fixed: IpAddress = _NETWORK[10 + number]
         self.home: IpAddress = _NETWORK[100 + number]
         self.has: dict[IpAddress, int] = {}
+        self.pins: tuple[IpAddress, ...] = ()
         self.is_on = False
         self.has_charon = True
         self.refuses = False
@@ -125,7 +126,9 @@ class Host:
         )
         self.run(lambda core, now_ns: core.start(now_ns=now_ns))
         self.run(lambda core, _: core.ike_daemon_is(there=self.has_charon))
-        self.feed(AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values())))
+        self.feed(
+            AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values()), pinned=self.pins)
+        )
 
     def stop(self, *, keeps: bool = False) -> None:
         """Loses power. `keeps`: its configuration gives it its addresses again when it boots."""
@@ -153,6 +156,8 @@ class Host:
                 self.lan.after(self.lan.random.randrange(_STEP_MAX_NS), self._carry_out, effect, self.boot)
             elif isinstance(effect, ProbeIke):
                 self.lan.ask(self, effect)
+            elif isinstance(effect, RememberPins):
+                self.pins = effect.addresses
             elif isinstance(effect, Report):
                 self.lan.reports.append((now_ns, self.name, f"{effect.event} {effect.detail}"))
         for to, message in messages:

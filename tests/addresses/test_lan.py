@@ -232,6 +232,29 @@ def test_a_gateway_that_is_emptied_passes_its_addresses_on_unless_they_are_pinne
     assert lan.holders(pinned.home) == ["g1"]
 
 
+@pytest.mark.parametrize("loses_power", [False, True])
+def test_a_pin_outlasts_gossipsa_and_ends_with_its_gateway(lan, loses_power):
+    host = lan.hosts["g1"]
+    host.feed(AddressRequested(address=host.home, action=AddressAction.PIN))
+    if loses_power:
+        host.stop(keeps=True)
+    host.start()
+    (status,) = (each for each in host.core.statuses(now_ns=lan.now_ns) if each.address == str(host.home))
+    assert status.pinned == bool(host.pins) == (not loses_power)
+
+
+def test_a_pin_does_not_come_back_with_an_address_that_was_moved(lan):
+    host = lan.hosts["g1"]
+    host.feed(AddressRequested(address=host.home, action=AddressAction.PIN))
+    host.feed(AddressRequested(address=host.home, action=AddressAction.MOVE, to="g2"))
+    lan.run(3 * S)
+    lan.hosts["g2"].feed(AddressRequested(address=host.home, action=AddressAction.MOVE, to="g1"))
+    lan.run(3 * S)
+    assert lan.holders(host.home) == ["g1"]
+    assert not any(each.pinned for each in host.core.statuses(now_ns=lan.now_ns))
+    assert host.pins == ()
+
+
 def test_an_address_returns_once_its_home_has_been_well_for_long_enough():
     lan = Lan(3, seed=1, takeover=TakeoverSettings(return_after_ns=10 * S))
     lan.run(5 * S)

@@ -1,12 +1,12 @@
 from __future__ import annotations
 
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_address
 from pathlib import Path
 
 import pytest
 import trio
 
-from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberTrust, Report
+from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberPins, RememberTrust, Report
 from gossipsa.core.inputs import DrainRequested
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.errors import ConfigurationError
@@ -15,11 +15,13 @@ from gossipsa.state_files import (
     CALLED_FILE,
     DRAINED_FILE,
     MEMBERS_FILE,
+    PINNED_FILE,
     TRUST_FILE,
     is_drained,
     newest_trust_list,
     read_called_owners,
     read_members,
+    read_pins,
 )
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
@@ -53,6 +55,10 @@ async def test_what_is_kept_is_read_after_a_restart(tmp_path: Path, nursery: tri
     keeper.keep(RememberCalledOwners(owners=OWNERS))
     await until_there(directory / CALLED_FILE)
     assert read_called_owners(directory) == OWNERS
+    pins = (ip_address("198.51.100.1"), ip_address("2001:db8::1"))
+    keeper.keep(RememberPins(addresses=pins))
+    await until_there(directory / PINNED_FILE)
+    assert read_pins(directory) == pins
     nursery.cancel_scope.cancel()
 
 

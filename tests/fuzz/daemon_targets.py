@@ -38,7 +38,14 @@ from gossipsa.key_files import (
     trust_list_text,
 )
 from gossipsa.page.server import decode_wish
-from gossipsa.state_files import CALLED_FILE, MEMBERS_FILE, read_called_owners, read_members
+from gossipsa.state_files import (
+    CALLED_FILE,
+    MEMBERS_FILE,
+    PINNED_FILE,
+    read_called_owners,
+    read_members,
+    read_pins,
+)
 from gossipsa.strongswan.client_table import ClientTable
 from gossipsa.strongswan.ha_codec import HaDecodeError, HaMessage, decode, format_of
 from gossipsa.strongswan.sa_listing import connections_in, ike_sas_in
@@ -423,6 +430,15 @@ def _operator() -> Iterator[Target]:
         syntax=Syntax.TEXT,
     )
     yield Target(
+        name="pinned-file",
+        run=_pins_of_file,
+        refuses=(),
+        seeds=(b"198.51.100.1\n2001:db8::1\n",),
+        input_bytes_max=_FILE_BYTES_MAX,
+        covers=(name_of(read_pins),),
+        syntax=Syntax.TEXT,
+    )
+    yield Target(
         name="authority-key-file",
         run=_of_file(_read_unsealed_authority_key, mode=0o600),
         refuses=(ConfigurationError,),
@@ -443,6 +459,12 @@ def _called_owners_of_file(data: bytes) -> object:
     files = directory()
     (files / CALLED_FILE).write_bytes(data)
     return read_called_owners(files)
+
+
+def _pins_of_file(data: bytes) -> object:
+    files = directory()
+    (files / PINNED_FILE).write_bytes(data)
+    return read_pins(files)
 
 
 def _read_unsealed_authority_key(file: Path) -> object:

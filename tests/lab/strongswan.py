@@ -203,7 +203,7 @@ def gateway_charon(
             }}
         }}
         kernel-netlink {{
-            roam_events = {"yes" if kind.service is None else "no"}
+            roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
         daemon="install_routes = no",

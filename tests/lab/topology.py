@@ -310,6 +310,12 @@ def lead_to(address: str, gateway: Gateway) -> None:
     _ip(ROUTER, [f"route replace {address} via {gateway.address}"])
 
 
+def announce_address(gateway: Gateway, address: str) -> None:
+    """Give a gateway of the LAN an address as its network manager would: the link is told."""
+    _ip(gateway.name, [f"address add {address}/32 dev {gateway.wan}"])
+    in_namespace(gateway.name, ["busybox", "arping", "-U", "-c", "1", "-I", gateway.wan, address])
+
+
 def remove_address(gateway: Gateway, address: str) -> None:
     """Take a service address off whatever interface of a gateway has it: it does not outlast a power cut."""
     _ip(gateway.name, [f"address flush to {address}"])

@@ -43,6 +43,8 @@ def address_by_command(results: Path) -> dict[str, Any]:
         lab.wait_replicated(copies=1, without=("a",))
 
         _addresses(lab, taker, "pin", _ADDRESS)
+        lab.nodes[taker].replace()
+        lab.wait_replicated(copies=1, without=("a",))
         listed = json.loads(_addresses(lab, third, "--json"))
         rehearsed = _addresses(lab, taker, "rehearse", _ADDRESS)
         holders_after_rehearsal = lab.address_holders("a")

@@ -1,0 +1,165 @@
+"""The ways in which a service address can cost a living gateway its clients.
+
+Each scenario also runs without what mends it, as NAME_unmended: then it has to do harm, or it shows nothing.
+The daemons are forks of this process, and have what is patched here.
+"""
+
+import contextlib
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+from gossipsa.address_means import host
+from gossipsa.addresses.paths import Paths
+from gossipsa.addresses.service_addresses import ServiceAddresses
+from tests.lab import topology
+from tests.lab.client_kind import ClientKind
+from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
+from tests.lab.watched_clients import WatchedClients
+
+_CLIENTS = 2
+_TIMEOUT_S = 30.0
+_BACK_S = 1.0
+_CALLED_S = 4.0
+"""In that time a taker has tried the way to each client several times."""
+_ANNOUNCED_S = 10.5
+"""For so long a gateway tells the link of an address that it has taken."""
+_WATCHED_S = 8.0
+_A = topology.GATEWAY["a"]
+_ADDRESS = _A.service(4)
+_ON_A_LAN = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
+_ROUTED = ClientKind(service="route", is_masqueraded=True)
+
+
+def trap_untested_path(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+    """Another gateway takes the address of one that it cannot see, to which the router goes on sending.
+
+    Unmended it calls the clients at once, and their answers end their IKE_SAs at the living gateway.
+    """
+
+    def spring(lab: Laboratory) -> int:
+        topology.keep_neighbour(_ADDRESS, _A)
+        topology.part(_A)
+        since_ns = lab.timeline.set_origin("a", "out of the others' sight; the router goes on sending there")
+        lab.wait_until_held_by_two("a", timeout_s=_TIMEOUT_S)
+        time.sleep(_CALLED_S)
+        topology.join(_A)
+        return since_ns
+
+    with contextlib.nullcontext() if is_mended else mock.patch.object(Paths, "is_open", return_value=True):
+        return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+
+
+def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+    """The address of another gateway comes to the one that has the clients.
+
+    Unmended its charon follows the host's addresses, and speaks from one that the clients' NAT keeps out.
+    """
+
+    def spring(lab: Laboratory) -> int:
+        since_ns = lab.timeline.set_origin("b", "passes its address on to a")
+        address = topology.GATEWAY["b"].service(4)
+        lab.nodes["b"].command("addresses", "move", address, "--to", "a", timeout_s=_TIMEOUT_S)
+        lab.wait_until_held("b", by="a", timeout_s=_TIMEOUT_S)
+        return since_ns
+
+    kind = ClientKind(service="route", is_masqueraded=True, has_roam_events=not is_mended)
+    return _watch(results, kind, spring, is_mended=is_mended)
+
+
+def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+    """The router sends to the taker of a living gateway, then to that gateway again; then all see each other.
+
+    Unmended the taker does not tell the router once more when the other one gives the address up.
+    """
+
+    def spring(lab: Laboratory) -> int:
+        time.sleep(_ANNOUNCED_S)
+        topology.part(_A)
+        parted_ns = lab.timeline.set_origin("a", "out of the others' sight; the router follows the taker")
+        _wait_until_taken(lab, parted_ns)
+        time.sleep(_ANNOUNCED_S)
+        since_ns = lab.timeline.set_origin("a", "gets the clients' packets again")
+        topology.keep_neighbour(_ADDRESS, _A)
+        topology.follow_neighbours(_ADDRESS)
+        time.sleep(_BACK_S)
+        topology.join(_A)
+        return since_ns
+
+    silent = mock.patch.object(ServiceAddresses, "_tell_neighbours_again")
+    with contextlib.nullcontext() if is_mended else silent:
+        return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+
+
+def trap_route_lingers(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+    """The router knows two routes to the address: that of a dead gateway until the hold time of BGP ends.
+
+    Unmended they have the same metric.
+    """
+    alike = mock.patch.object(host, "_METRIC_LAST", host.METRIC_FIRST)
+    with contextlib.nullcontext() if is_mended else alike:
+        return _watch(results, _ROUTED, lambda lab: lab.power_cut("a"), is_mended=is_mended)
+
+
+def trap_boot(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+    """A gateway boots whose address another one has taken, and its gossipsa does not start.
+
+    Unmended the address stands in the configuration of its network; else `gossipsa addresses boot` is run.
+    """
+
+    def spring(lab: Laboratory) -> int:
+        fault_ns = lab.power_cut("a")
+        topology.remove_address(_A, _ADDRESS)
+        _wait_until_taken(lab, fault_ns)
+        time.sleep(_ANNOUNCED_S)
+        since_ns = lab.timeline.set_origin("a", "boots")
+        topology.empty_kernel(_A)
+        topology.drop_unsealed(_A)
+        topology.mend(_A)
+        if is_mended:
+            lab.nodes["a"].command("addresses", "boot", timeout_s=_TIMEOUT_S)
+        else:
+            topology.announce_address(_A, _ADDRESS)
+        return since_ns
+
+    return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+
+
+def _watch(
+    results: Path, kind: ClientKind, spring: Callable[[Laboratory], int], *, is_mended: bool
+) -> dict[str, Any]:
+    """`spring` sets the trap off, and returns from when on the clients' silence counts."""
+    with Laboratory(results, clients=_CLIENTS, bystanders=1, kind=kind) as lab:
+        lab.start_gateways()
+        lab.start_gossipsa()
+        watched = WatchedClients(lab)
+        since_ns = spring(lab)
+        time.sleep(_WATCHED_S)
+        end_ns = time.time_ns()
+        rekeyed = lab.rekey_ike(list(lab.client_statuses()), timeout_s=_CALLED_S)
+        watched.stop()
+        silences = watched.silences(since_ns, end_ns)
+        figures = f"silence: up to {max(silences.values())} s"
+        print(figures)
+        return {
+            "figures": figures,
+            "silences_s": silences,
+            # A charon that has given a client up sends what is for it by the default route.
+            "leaks_on_purpose": not is_mended,
+            "rekeyed_ike": sorted(rekeyed),
+            **watched.findings(since_ns, end_ns),
+        }
+
+
+def _wait_until_taken(lab: Laboratory, since_ns: int) -> None:
+    def count() -> int:
+        return sum(
+            (report.event, report.gateway) == ("client-moved", "a") and report.wall_ns >= since_ns
+            for node in lab.nodes.values()
+            for report in node.reports()
+        )
+
+    wait_until(lambda: count() == _CLIENTS, timeout_s=_TIMEOUT_S, what="all clients to move")
