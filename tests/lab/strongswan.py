@@ -275,6 +275,8 @@ def client_charon(
 
 def _local_addresses(gateway: topology.Gateway, kind: ClientKind) -> list[str]:
     """Where a gateway accepts clients: at service addresses of all gateways, since they may come to it."""
+    if not kind.has_local_addrs:
+        return ["%any"]
     addresses = [gateway.outside(kind.outside)]
     if kind.service is not None:
         addresses += [each.service(kind.outside) for each in topology.GATEWAYS]

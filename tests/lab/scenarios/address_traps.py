@@ -57,6 +57,7 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
     """The address of another gateway comes to the one that has the clients.
 
     Unmended its charon follows the host's addresses, and speaks from one that the clients' NAT keeps out.
+    It would keep one that `local_addrs` names.
     """
 
     def spring(lab: Laboratory) -> int:
@@ -66,7 +67,9 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
         lab.wait_until_held("b", by="a", timeout_s=_TIMEOUT_S)
         return since_ns
 
-    kind = ClientKind(service="route", is_masqueraded=True, has_roam_events=not is_mended)
+    kind = ClientKind(
+        service="route", is_masqueraded=True, has_local_addrs=False, has_roam_events=not is_mended
+    )
     return _watch(results, kind, spring, is_mended=is_mended)
 
 
