@@ -13,7 +13,7 @@ from unittest import mock
 
 from gossipsa.address_means import host
 from gossipsa.addresses.paths import Paths
-from gossipsa.addresses.service_addresses import ServiceAddresses
+from gossipsa.takeover.handover import Handovers
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -22,7 +22,7 @@ from tests.lab.watched_clients import WatchedClients
 
 _CLIENTS = 2
 _TIMEOUT_S = 30.0
-_BACK_S = 1.0
+_SERVED_S = 1.0
 _CALLED_S = 4.0
 """In that time a taker has tried the way to each client several times."""
 _ANNOUNCED_S = 10.5
@@ -74,26 +74,30 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
 
 
 def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
-    """The router sends to the taker of a living gateway, then to that gateway again; then all see each other.
+    """The router sends to the taker of a living gateway, and back to that gateway when the taker dies.
 
-    Unmended the taker does not tell the router once more when the other one gives the address up.
+    The clients have seen higher numbers by then, and drop what their gateway sends. It learns of that when
+    the taker is back. Unmended it does not call them, and does not go above those numbers.
     """
 
     def spring(lab: Laboratory) -> int:
+        # No third one goes on in the taker's place.
+        lab.power_cut("c")
+        lab.wait_replicated(copies=1, without=("c",))
         time.sleep(_ANNOUNCED_S)
         topology.part(_A)
         parted_ns = lab.timeline.set_origin("a", "out of the others' sight; the router follows the taker")
         _wait_until_taken(lab, parted_ns)
-        time.sleep(_ANNOUNCED_S)
-        since_ns = lab.timeline.set_origin("a", "gets the clients' packets again")
+        time.sleep(_SERVED_S)
+        lab.power_cut("b")
+        for gateway in topology.GATEWAYS:
+            topology.remove_address(topology.GATEWAY["b"], gateway.service(4))
         topology.keep_neighbour(_ADDRESS, _A)
-        topology.follow_neighbours(_ADDRESS)
-        time.sleep(_BACK_S)
         topology.join(_A)
-        return since_ns
+        lab.power_on("b", without_power=("c",))
+        return lab.timeline.set_origin("b", "is back")
 
-    silent = mock.patch.object(ServiceAddresses, "_tell_neighbours_again")
-    with contextlib.nullcontext() if is_mended else silent:
+    with contextlib.nullcontext() if is_mended else mock.patch.object(Handovers, "left_to_us"):
         return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
 
 
