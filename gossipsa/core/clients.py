@@ -38,6 +38,7 @@ from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.dead_gateways import LeftGateways
+from gossipsa.takeover.deadlines import Deadlines
 from gossipsa.takeover.fitness import Fitness, Movability
 from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
@@ -90,6 +91,7 @@ class Clients:
         self._is_draining = False
         self._has_ike_daemon = True
         self._backlog = Backlog()
+        self._deadlines = Deadlines()
         self._audits = Audits(
             auditor=Auditor(
                 replicator=replicator,
@@ -114,6 +116,7 @@ class Clients:
             store=store,
             ledger=ledger,
             told_addresses=told_addresses,
+            deadlines=self._deadlines,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -516,16 +519,14 @@ class Clients:
         self._backlog.go_on()
         self._adoption.tick(now_ns=now_ns)
         self._replicator.tick()
+        self._deadlines.tick(now_ns=now_ns)
         self._coordinator.tick(now_ns=now_ns)
         self._left_gateways.tick(now_ns=now_ns)
         if not self._coordinator.is_busy(now_ns=now_ns):
             # Clients in silence go before clients that are served.
             self._rekeys.tick(now_ns=now_ns)
-        self._conflicts.tick(now_ns=now_ns)
         self._connections.tick(now_ns=now_ns)
         self._handovers.tick(now_ns=now_ns)
-        self._ike_windows.tick(now_ns=now_ns)
-        self._used_message_ids.tick(now_ns=now_ns)
         if self._adoption.has_settled:
             self._planned_moves.tick(now_ns=now_ns)
             self._unused_routes.tick(now_ns=now_ns)
@@ -533,7 +534,6 @@ class Clients:
         self._audits.tick(now_ns=now_ns)
         self._tickets.tick(now_ns=now_ns)
         self._newcomers.tick(now_ns=now_ns)
-        self._awaited_keys.tick(now_ns=now_ns)
 
     def tell_addresses(self, *, now_ns: int) -> None:
         """Called about each second."""
@@ -558,8 +558,9 @@ class Clients:
         self._handovers.finish(now_ns=now_ns)
         for spis in self.service_addresses.paths.take_callable():
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
-            self._handovers.call_now(spis, now_ns=now_ns)
-            self._used_message_ids.call_now(spis, now_ns=now_ns)
+            if (own := self._replicator.index.with_ike_sa(spis)) is not None:
+                self._handovers.call_now(own, now_ns=now_ns)
+                self._used_message_ids.call_now(own, now_ns=now_ns)
         for address in self.service_addresses.take_came():
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
@@ -607,22 +608,19 @@ class Clients:
         if self._backlog:
             return now_ns
         due_ns = earliest(
+            self._deadlines.next_deadline_ns(),
             self.service_addresses.next_deadline_ns(),
             self._coordinator.next_deadline_ns(now_ns=now_ns),
             self._left_gateways.next_deadline_ns(now_ns=now_ns),
             self._replicator.next_deadline_ns(),
             self._audits.next_deadline_ns(),
             self._announcer.next_deadline_ns(),
-            self._conflicts.next_deadline_ns(),
             self._handovers.next_deadline_ns(),
-            self._used_message_ids.next_deadline_ns(),
-            self._ike_windows.next_deadline_ns(),
             self._adoption.next_deadline_ns(now_ns=now_ns),
             self._ceilings.next_deadline_ns(),
             self._movability.next_deadline_ns(),
             self._tickets.next_deadline_ns(now_ns=now_ns),
             self._newcomers.next_deadline_ns(),
-            self._awaited_keys.next_deadline_ns(),
         )
         if not self._coordinator.is_busy(now_ns=now_ns):
             due_ns = earliest(due_ns, self._rekeys.next_deadline_ns(), self.fitness.next_deadline_ns())
@@ -683,12 +681,12 @@ class Clients:
         except IkeMessageError:
             return
         self.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
-        late = self._used_message_ids.ike_received(header, data, now_ns=now_ns)
-        if late is not None:
-            self._handovers.answered_late(late, now_ns=now_ns)
         self._coordinator.ike_received(header, data, source, now_ns=now_ns)
         client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
         if client is not None:
+            late = self._used_message_ids.ike_received(client, header, data, now_ns=now_ns)
+            if late is not None:
+                self._handovers.answered_late(late, now_ns=now_ns)
             self._handovers.ike_received(client, data, now_ns=now_ns)
             self._ike_windows.hear_from(client, header, data, source, now_ns=now_ns)
             self._ike_windows.hear(client, header, data, now_ns=now_ns)

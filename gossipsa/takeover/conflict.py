@@ -22,7 +22,6 @@ from enum import Enum
 import msgspec
 
 from gossipsa.core.effects import RemoveClient
-from gossipsa.core.timers import Timers
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ipsec.security_association import SaCounters
 from gossipsa.replication.messages import CounterUpdate
@@ -30,6 +29,7 @@ from gossipsa.replication.owned_record import Contest, OwnedRecord, Rival
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest, obeyed_later
 from gossipsa.takeover.coordinator import Coordinator
+from gossipsa.takeover.deadlines import Due
 from gossipsa.takeover.messages import AnnounceOwnership, CloseWindows, Ownership
 from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.numbers import PacedRekeys
@@ -75,8 +75,7 @@ class Conflicts(Part):
         self._coordinator = coordinator
         self._announcer = announcer
         self._rekeys = rekeys
-        self._patience: Timers[ClientId] = Timers()
-        """When contested clients that kept silent are yielded."""
+        self._deadlines.on(Due.CONTEST, self._yield_silent)
         self._leaving: dict[ClientId, tuple[ClientRecord, Rival]] = {}
         """Clients that we own no more, and still have: our last record, and who owns them."""
         self._removing: dict[ClientId, Rival] = {}
@@ -124,7 +123,9 @@ class Conflicts(Part):
             self._rekeys.cancel(client)
             owned.whereabouts.contest = Contest(rival, now_ns)
             yields_second = rival.is_same and self._me.gateway > rival.gateway
-            self._patience.set(client, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0))
+            self._deadlines.set(
+                Due.CONTEST, client, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0)
+            )
         elif contest.rival.epoch < rival.epoch:
             owned.whereabouts.contest = Contest(rival, contest.since_ns)
 
@@ -229,22 +230,17 @@ class Conflicts(Part):
             update = CounterUpdate(client=client, epoch=owner.epoch, counters=counters)
             self._outbox.send(owner.gateway, CloseWindows(updates=(update,)))
 
-    def tick(self, *, now_ns: int) -> None:
-        """Yields the clients that kept silent."""
-        for client in self._patience.pop_due(now_ns):
-            owned = self._replicator.get(client)
-            contest = owned.whereabouts.contest if owned is not None else None
-            if owned is None or contest is None:
-                continue
-            owned.whereabouts.contest = owned.whereabouts.heard_ns = None
-            rival = contest.rival
-            if (rival.connection is not None and not rival.is_same) or _has_rekeyed_since(owned, rival):
-                self._to_ask[client] = rival
-            else:
-                self.give_up(owned, rival, now_ns=now_ns)
-
-    def next_deadline_ns(self) -> int | None:
-        return self._patience.next_deadline_ns()
+    def _yield_silent(self, client: ClientId, now_ns: int) -> None:
+        owned = self._replicator.get(client)
+        contest = owned.whereabouts.contest if owned is not None else None
+        if owned is None or contest is None:
+            return
+        owned.whereabouts.contest = owned.whereabouts.heard_ns = None
+        rival = contest.rival
+        if (rival.connection is not None and not rival.is_same) or _has_rekeyed_since(owned, rival):
+            self._to_ask[client] = rival
+        else:
+            self.give_up(owned, rival, now_ns=now_ns)
 
     def give_up(self, owned: OwnedRecord, successor: Rival, *, is_certain: bool = False, now_ns: int) -> None:
         """A higher epoch owns the client (rule R5): SAs go first, and no DELETE is sent.
@@ -283,7 +279,7 @@ class Conflicts(Part):
     def _settle(self, owned: OwnedRecord) -> None:
         """The client has decided, or need not."""
         owned.whereabouts.contest = None
-        self._patience.cancel(owned.record.client)
+        self._deadlines.cancel(Due.CONTEST, owned.record.client)
 
 
 def has_heard(owned: OwnedRecord, *, since_ns: int) -> bool:

@@ -33,12 +33,11 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
-from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.replication.messages import in_parts
 from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.takeover.conflict import Conflicts, has_heard
+from gossipsa.takeover.deadlines import Due
 from gossipsa.takeover.ike_window import Behind, UsedMessageIds
 from gossipsa.takeover.messages import (
     AnswerOffers,
@@ -69,7 +68,6 @@ _TARGET_PATIENCE_NS = 60_000 * _MS
 """Longer than any redirect of a target lasts, with the default settings."""
 _UNOFFERED_NS = 5_000 * _MS
 """So long a target has to get the record: meanwhile the client takes no request of our IKE daemon."""
-_DUE_AT_ONCE = 64
 _LEAVING_NS = 2_000 * _MS
 """Longer than a target takes from the client's answer until it serves."""
 
@@ -137,7 +135,7 @@ class Handovers(Part):
         self._go_above = go_above
         self._handovers: dict[ClientId, _Handover] = {}
         self._waiting: dict[ClientId, None] = {}
-        self._timers: Timers[ClientId] = Timers()
+        self._deadlines.on(Due.HANDOVER, self._go_on)
         self._offers: dict[GatewayName, list[Offer]] = {}
         self._called_away = CalledAway()
 
@@ -294,7 +292,7 @@ class Handovers(Part):
             self._forget(handover)
         else:
             self._send_unsent(handover)
-            self._timers.set(client, now_ns + self._settings.redirect_retransmit_ns[0])
+            self._deadlines.set(Due.HANDOVER, client, now_ns + self._settings.redirect_retransmit_ns[0])
 
     def ike_received(self, client: ClientId, data: bytes, *, now_ns: int) -> None:
         """Perhaps the answer of a client that was told to stay."""
@@ -302,10 +300,9 @@ class Handovers(Part):
         if handover is not None and handover.redirect is not None and handover.redirect.hear(data):
             self._fire(handover, HandoverEvent.ANSWERED, now_ns)
 
-    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+    def call_now(self, client: ClientId, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
-        client = self._replicator.index.with_ike_sa(spis)
-        handover = self._handovers.get(client) if client is not None else None
+        handover = self._handovers.get(client)
         if handover is not None and handover.state is HandoverState.RECALLING and handover.unsent is None:
             self._send_redirect(handover, now_ns)
 
@@ -323,52 +320,26 @@ class Handovers(Part):
 
     # Time
 
+    def _go_on(self, client: ClientId, now_ns: int) -> None:
+        """It has waited long enough in its step."""
+        handover = self._handovers.get(client)
+        if handover is None:
+            return
+        if handover.state is HandoverState.LEAVING:
+            self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
+        elif client not in self._replicator:
+            self._forget(handover)
+        elif handover.state is HandoverState.RECALLING:
+            self._send_redirect(handover, now_ns)
+        elif now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
+            self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
+        elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
+            self._fire(handover, HandoverEvent.REFUSED, now_ns)
+        else:
+            self._offer(handover, now_ns)
+
     def tick(self, *, now_ns: int) -> None:
-        self._call_back(now_ns)
-        for client in self._timers.pop_due(now_ns, at_most=_DUE_AT_ONCE):
-            handover = self._handovers.get(client)
-            if handover is None:
-                continue
-            if handover.state is HandoverState.LEAVING:
-                self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
-            elif client not in self._replicator:
-                self._forget(handover)
-            elif handover.state is HandoverState.RECALLING:
-                self._send_redirect(handover, now_ns)
-            elif now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
-                self._fire(handover, HandoverEvent.TARGET_LOST, now_ns)
-            elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
-                self._fire(handover, HandoverEvent.REFUSED, now_ns)
-            else:
-                self._offer(handover, now_ns)
-
-    def next_deadline_ns(self) -> int | None:
-        call_back_ns = self._called_away.next_deadline_ns() if self._has_room else None
-        return earliest(self._timers.next_deadline_ns(), call_back_ns)
-
-    def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: asks whoever may be elsewhere, begins what may begin, and sends offers."""
-        for client, rival in self._conflicts.take_silent().items():
-            self.ask(client, rival, now_ns=now_ns)
-        while self._waiting and self._has_room:
-            handover = self._handovers[next(iter(self._waiting))]
-            if handover.client in self._replicator:
-                self._fire(handover, HandoverEvent.SLOT_FREE, now_ns)
-            else:
-                self._forget(handover)
-        for name, offers in self._offers.items():
-            for part in in_parts(offers):
-                self._outbox.send(name, OfferClients(offers=part))
-        self._offers.clear()
-
-    # The table at work
-
-    @property
-    def _has_room(self) -> bool:
-        return len(self._handovers) - len(self._waiting) < self._settings.moves_at_once_max
-
-    def _call_back(self, now_ns: int) -> None:
-        """Whoever is not heard may have gone to the taker that called it."""
+        """Calls back whoever is not heard: it may have gone to the taker that called it."""
         while self._has_room and (due := self._called_away.pop_due(now_ns)) is not None:
             client, call = due
             owned = self._replicator.get(client)
@@ -391,6 +362,30 @@ class Handovers(Part):
             )
             self._recall(handover, owned, HandoverEvent.GAVE_UP, now_ns)
 
+    def next_deadline_ns(self) -> int | None:
+        return self._called_away.next_deadline_ns() if self._has_room else None
+
+    def finish(self, *, now_ns: int) -> None:
+        """Ends a run of the core: asks whoever may be elsewhere, begins what may begin, and sends offers."""
+        for client, rival in self._conflicts.take_silent().items():
+            self.ask(client, rival, now_ns=now_ns)
+        while self._waiting and self._has_room:
+            handover = self._handovers[next(iter(self._waiting))]
+            if handover.client in self._replicator:
+                self._fire(handover, HandoverEvent.SLOT_FREE, now_ns)
+            else:
+                self._forget(handover)
+        for name, offers in self._offers.items():
+            for part in in_parts(offers):
+                self._outbox.send(name, OfferClients(offers=part))
+        self._offers.clear()
+
+    # The table at work
+
+    @property
+    def _has_room(self) -> bool:
+        return len(self._handovers) - len(self._waiting) < self._settings.moves_at_once_max
+
     def _fire(self, handover: _Handover, event: HandoverEvent, now_ns: int) -> None:
         after = HANDOVER_TRANSITIONS[handover.state].get(event)
         owned = self._replicator.get(handover.client)
@@ -404,7 +399,7 @@ class Handovers(Part):
         elif after is not None:
             handover.state = after
             self._waiting.pop(handover.client, None)
-            self._timers.cancel(handover.client)
+            self._deadlines.cancel(Due.HANDOVER, handover.client)
             match after:
                 case HandoverState.OFFERED:
                     handover.began_ns = now_ns
@@ -415,13 +410,15 @@ class Handovers(Part):
                         handover.is_reserved = owned.record.state.ike_sa.message_id_initiator == known
                     self._offer(handover, now_ns)
                 case HandoverState.MOVING:
-                    self._timers.set(handover.client, handover.began_ns + _TARGET_PATIENCE_NS)
+                    self._deadlines.set(
+                        Due.HANDOVER, handover.client, handover.began_ns + _TARGET_PATIENCE_NS
+                    )
                 case HandoverState.RECALLING:
                     self._recall(handover, owned, event, now_ns)
                 case HandoverState.KEPT:
                     self._keep(handover, owned, event, now_ns)
                 case HandoverState.LEAVING:
-                    self._timers.set(handover.client, now_ns + _LEAVING_NS)
+                    self._deadlines.set(Due.HANDOVER, handover.client, now_ns + _LEAVING_NS)
 
     def _offer(self, handover: _Handover, now_ns: int) -> None:
         owned = self._replicator.get(handover.client)
@@ -430,13 +427,13 @@ class Handovers(Part):
             handover.is_reserved and handover.target in owned.acknowledged_by()
         ):
             # It does not know yet which message IDs are left to it.
-            self._timers.set(handover.client, now_ns + _RECORD_NS)
+            self._deadlines.set(Due.HANDOVER, handover.client, now_ns + _RECORD_NS)
         elif handover.state is HandoverState.OFFERED:
             record = owned.record
             handover.epoch = record.epoch
             offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
             self._offers.setdefault(handover.target.gateway, []).append(offer)
-            self._timers.set(handover.client, now_ns + _OFFER_REPEAT_NS)
+            self._deadlines.set(Due.HANDOVER, handover.client, now_ns + _OFFER_REPEAT_NS)
 
     def _recall(self, handover: _Handover, owned: OwnedRecord, event: HandoverEvent, now_ns: int) -> None:
         self._handovers[handover.client] = handover
@@ -450,7 +447,7 @@ class Handovers(Part):
             handover.reserved = None
         message_ids = self._message_ids(handover, owned, now_ns)
         end = max(message_ids) + 2
-        earlier = handover.reserved or self._used_message_ids.resume(state.ike_sa.spis)
+        earlier = handover.reserved or self._used_message_ids.resume(owned.record)
         if earlier is not None:
             # Above those our IKE daemon has gone on, the client perhaps has not.
             left = [each for each in earlier.message_ids_left() if each >= handover.next_message_id]
@@ -495,7 +492,7 @@ class Handovers(Part):
         # Otherwise `activated` follows in any case.
         if not self._used_message_ids.skip(handover.client, handover.redirect):
             self._send_unsent(handover)
-            self._timers.set(handover.client, now_ns + wait_ns)
+            self._deadlines.set(Due.HANDOVER, handover.client, now_ns + wait_ns)
 
     def _asked_max(self, handover: _Handover) -> int:
         """How often a client is asked that may be a rival's: one of two gateways gives up first."""
@@ -547,7 +544,7 @@ class Handovers(Part):
     def _forget(self, handover: _Handover) -> None:
         self._handovers.pop(handover.client, None)
         self._waiting.pop(handover.client, None)
-        self._timers.cancel(handover.client)
+        self._deadlines.cancel(Due.HANDOVER, handover.client)
 
 
 def _as_rival(taker: Holder, owned: OwnedRecord) -> Rival:

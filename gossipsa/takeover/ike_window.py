@@ -39,21 +39,20 @@ from collections.abc import Sequence
 import msgspec
 
 from gossipsa.core.effects import ActivateClient, ExpectRequest, RekeyChild, RekeyUnknownChildren
-from gossipsa.core.timers import Timers, earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Holder
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.sa_keys import ike_keys_of
-from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis
+from gossipsa.ipsec.security_association import ClientState, IkeSa
 from gossipsa.replication.owned_record import IkeWindow, OwnedRecord
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest
+from gossipsa.takeover.deadlines import Due
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.redirect import Redirect
 
-_DUE_AT_ONCE = 64
 RESERVED = 2
 """Message IDs for another gateway: one that the client may just have taken from us, and the next one."""
 _LEFT_OUT_MAX = 8
@@ -79,8 +78,8 @@ class UsedMessageIds(Part):
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
-        self._behind: dict[IkeSpis, Behind] = {}
-        self._timers: Timers[IkeSpis] = Timers()
+        self._behind: dict[ClientId, Behind] = {}
+        self._deadlines.on(Due.UNTAKEN, self._send)
 
     def skip(self, client: ClientId, redirect: Redirect) -> bool:
         """Has our IKE daemon go on above the message IDs of a redirect. False if it is there already."""
@@ -118,7 +117,7 @@ class UsedMessageIds(Part):
         owned = self._replicator.get(client)
         assert owned is not None
         ike_sa = owned.record.state.ike_sa
-        earlier = self.resume(ike_sa.spis)
+        earlier = self.resume(owned.record)
         left = earlier.message_ids_left() if earlier is not None else range(0)
         known = ike_sa.message_id_initiator
         first = left.start if left else known
@@ -146,12 +145,12 @@ class UsedMessageIds(Part):
             was_called: False if nobody can have called it away.
             is_told: False if our IKE daemon is yet to hear which message IDs are used.
         """
-        behind = self._behind[redirect.spis] = Behind(client, redirect, taker, was_called)
+        self._behind[client] = Behind(client, redirect, taker, was_called)
         self._note(client, redirect)
         if is_told:
-            self._send(behind, now_ns)
+            self._send(client, now_ns)
         else:
-            self._timers.set(redirect.spis, now_ns + _TELLING_NS)
+            self._deadlines.set(Due.UNTAKEN, client, now_ns + _TELLING_NS)
 
     def recover(self, client: ClientId, *, now_ns: int) -> None:
         """A client was found again after a start of ours: goes on with what its record says."""
@@ -181,9 +180,8 @@ class UsedMessageIds(Part):
         """
         owned = self._replicator.get(client)
         assert owned is not None
-        state = owned.record.state
-        known = self._behind.get(state.ike_sa.spis)
-        if known is not None:
+        known = self._behind.get(client)
+        if known is not None and known.redirect.spis == owned.record.state.ike_sa.spis:
             known.redirect.lead_to(message_ids.stop)
             return
         redirect = self.stay_here(owned.record, message_ids[:1], was_called=True)
@@ -227,65 +225,55 @@ class UsedMessageIds(Part):
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
             return None
 
-    def resume(self, spis: IkeSpis) -> Redirect | None:
-        """The redirect that a client is behind with, if any: the caller goes on with it."""
-        self._timers.cancel(spis)
-        behind = self._behind.pop(spis, None)
-        return behind.redirect if behind is not None else None
+    def resume(self, record: ClientRecord) -> Redirect | None:
+        """The redirect that a client is behind with on its IKE_SA, if any: the caller goes on with it."""
+        self._deadlines.cancel(Due.UNTAKEN, record.client)
+        behind = self._behind.pop(record.client, None)
+        is_current = behind is not None and behind.redirect.spis == record.state.ike_sa.spis
+        return behind.redirect if behind is not None and is_current else None
 
-    def ike_received(self, header: Header, data: bytes, *, now_ns: int) -> Behind | None:
-        """Perhaps an answer of a client that is behind.
+    def ike_received(self, client: ClientId, header: Header, data: bytes, *, now_ns: int) -> Behind | None:
+        """Perhaps an answer of an owned client that is behind.
 
         Returns:
             One that was called back in vain, when it has heard it after all.
         """
-        if not self._behind or not header.is_response:
-            return None
-        behind = self._behind.get(IkeSpis(header.spi_i, header.spi_r))
-        if behind is None:
+        behind = self._behind.get(client)
+        if behind is None or not header.is_response:
             return None
         redirect = behind.redirect
         expected, was_answered = redirect.next_message_id, redirect.answered_message_id is not None
         is_answer = redirect.hear(data)
         if is_answer and redirect.answered is not None:
             # It may have obeyed somebody else between two requests of ours.
-            self._replicator.note_obeyed(behind.client, redirect.answered)
+            self._replicator.note_obeyed(client, redirect.answered)
         if redirect.next_message_id > expected:
-            behind.sendings = 0
-            self._send(behind, now_ns)
-        is_back = is_answer and not was_answered and behind.was_called
-        return behind if is_back and behind.client in self._replicator else None
+            self.begin_again(client, now_ns=now_ns)
+        return behind if is_answer and not was_answered and behind.was_called else None
 
-    def heard_elsewhere(self, spis: IkeSpis, *, now_ns: int) -> None:
-        """What a client was sent so far went to where it is no more."""
-        behind = self._behind.get(spis)
+    def begin_again(self, client: ClientId, *, now_ns: int) -> None:
+        """A client is in reach, or is heard elsewhere: it is asked as often as at first."""
+        behind = self._behind.get(client)
         if behind is not None:
             behind.sendings = 0
-            self._send(behind, now_ns)
+            self._send(client, now_ns)
 
-    def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
+    def call_now(self, client: ClientId, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
-        if spis in self._behind:
-            self._send(self._behind[spis], now_ns)
+        if client in self._behind:
+            self._send(client, now_ns)
 
-    def tick(self, *, now_ns: int) -> None:
-        """Whatever is due."""
-        for spis in self._timers.pop_due(now_ns, at_most=_DUE_AT_ONCE):
-            self._send(self._behind[spis], now_ns)
-
-    def next_deadline_ns(self) -> int | None:
-        return self._timers.next_deadline_ns()
-
-    def _send(self, behind: Behind, now_ns: int) -> None:
+    def _send(self, client: ClientId, now_ns: int) -> None:
+        behind = self._behind[client]
         redirect = behind.redirect
-        owned = self._replicator.get(behind.client)
+        owned = self._replicator.get(client)
         if owned is not None:
             redirect.remote = owned.remote
         requests = redirect.requests_left()
         if not requests or owned is None or owned.record.state.ike_sa.spis != redirect.spis:
-            del self._behind[redirect.spis]
-            self._timers.cancel(redirect.spis)
-            self._replicator.note_untaken(behind.client, None)
+            del self._behind[client]
+            self._deadlines.cancel(Due.UNTAKEN, client)
+            self._replicator.note_untaken(client, None)
             return
         tests = redirect.way_tests()
         for effect in redirect.as_effects(requests if tests is None else tests):
@@ -298,7 +286,7 @@ class UsedMessageIds(Part):
             else self._settings.hold_retry_ns
         )
         behind.sendings += 1
-        self._timers.set(redirect.spis, now_ns + wait_ns)
+        self._deadlines.set(Due.UNTAKEN, client, now_ns + wait_ns)
 
     def _note(self, client: ClientId, redirect: Redirect) -> None:
         left = redirect.message_ids_left()
@@ -320,10 +308,10 @@ class IkeWindows(Part):
     def __init__(self, shared: Shared, *, used_message_ids: UsedMessageIds) -> None:
         super().__init__(shared)
         self._used_message_ids = used_message_ids
-        self._unanswered: Timers[ClientId] = Timers()
-        """When clients that do not answer are sent what they may have missed."""
-        self._ignored: Timers[ClientId] = Timers()
-        """When the IKE daemon is told of clients that it ignores."""
+        self._ignored: list[ClientId] = []
+        """Those of which the IKE daemon is to be told at the end of this run."""
+        self._deadlines.on(Due.UNANSWERED, self._make_up_for_lost)
+        self._deadlines.on(Due.IGNORED, lambda client, _: self._ignored.append(client))
 
     def restoring(self, client: ClientId, state: ClientState) -> None:
         """The IKE daemon, started anew, is given a client. What the one before it asked last may be lost."""
@@ -342,7 +330,7 @@ class IkeWindows(Part):
         if ike_sa.message_id_initiator:
             asked = ike_sa.message_id_initiator - 1
             owned.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=asked, answered=asked, is_found=True)
-            self._unanswered.set(client, now_ns + _REKEY_OF_ALL_NS)
+            self._deadlines.set(Due.UNANSWERED, client, now_ns + _REKEY_OF_ALL_NS)
 
     def has(self, client: ClientId) -> None:
         """The IKE daemon has an owned client from its record."""
@@ -390,9 +378,9 @@ class IkeWindows(Part):
         if (
             window.first_asked is not None
             and ike_sa.message_id_initiator > window.first_asked
-            and client not in self._unanswered
+            and not self._deadlines.has(Due.UNANSWERED, client)
         ):
-            self._unanswered.set(client, now_ns + _ANSWER_NS)
+            self._deadlines.set(Due.UNANSWERED, client, now_ns + _ANSWER_NS)
 
     def _ask_again(self, client: ClientId) -> None:
         """Told a message ID, the IKE daemon put off what it was asking until it has something else to ask."""
@@ -422,8 +410,8 @@ class IkeWindows(Part):
             if window is None:
                 window = self._begin(client, ike_sa, now_ns)
             window.ignored = header.message_id
-            if client not in self._ignored:
-                self._ignored.set(client, now_ns + _ASKING_NS)
+            if not self._deadlines.has(Due.IGNORED, client):
+                self._deadlines.set(Due.IGNORED, client, now_ns + _ASKING_NS)
 
     def hear_from(
         self, client: ClientId, header: Header, data: bytes, source: Endpoint, *, now_ns: int
@@ -434,7 +422,7 @@ class IkeWindows(Part):
             ike_sa = owned.record.state.ike_sa
             if is_recent_request(header, data, ike_sa):
                 owned.note_heard_at(source)
-                self._used_message_ids.heard_elsewhere(ike_sa.spis, now_ns=now_ns)
+                self._used_message_ids.begin_again(client, now_ns=now_ns)
 
     def _begin(self, client: ClientId, ike_sa: IkeSa, now_ns: int) -> IkeWindow:
         """Of a client that was in step so far, and answers in a moment if the IKE daemon is asking it."""
@@ -451,42 +439,41 @@ class IkeWindows(Part):
     def _hear_answer(self, client: ClientId, window: IkeWindow, message_id: int, now_ns: int) -> None:
         if window.first_asked is not None and message_id >= window.first_asked:
             window.first_asked = None
-            self._unanswered.cancel(client)
+            self._deadlines.cancel(Due.UNANSWERED, client)
         if message_id >= window.answered:
             window.answered = message_id + 1
             # It may have asked something more at once.
             window.told_ns = now_ns + _ASKING_NS
 
-    def tick(self, *, now_ns: int) -> None:
-        """Sends what was lost to those that did not answer."""
-        for client in self._unanswered.pop_due(now_ns, at_most=_DUE_AT_ONCE):
-            ike_sa, window = self._find(client)
-            if ike_sa is None or window is None or window.first_asked is None:
-                continue
-            if window.is_found:
-                if self._is_contested(client):
-                    # It would come back for what we send, from a gateway that serves it.
-                    self._unanswered.set(client, now_ns + _ANSWER_NS)
-                    continue
-                asked = ike_sa.message_id_initiator - 1
-                lost = range(max(0, asked - _LEFT_OUT_MAX), asked)
-            else:
-                lost = range(window.first_asked - 1, window.first_asked)
-            window.first_asked = None
-            if lost:
-                self._used_message_ids.fill(client, lost, is_first_known=True, now_ns=now_ns)
+    def _make_up_for_lost(self, client: ClientId, now_ns: int) -> None:
+        ike_sa, window = self._find(client)
+        if ike_sa is None or window is None or window.first_asked is None:
+            return
+        if window.is_found:
+            if self._is_contested(client):
+                # It would come back for what we send, from a gateway that serves it.
+                self._deadlines.set(Due.UNANSWERED, client, now_ns + _ANSWER_NS)
+                return
+            asked = ike_sa.message_id_initiator - 1
+            lost = range(max(0, asked - _LEFT_OUT_MAX), asked)
+        else:
+            lost = range(window.first_asked - 1, window.first_asked)
+        window.first_asked = None
+        if lost:
+            self._used_message_ids.fill(client, lost, is_first_known=True, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Tells the IKE daemon what it does not expect. Comes last in a run of the core, as we have to know
         what the IKE daemon is about to ask."""
-        for client in self._ignored.pop_due(now_ns, at_most=_DUE_AT_ONCE):
+        ignored, self._ignored = self._ignored, []
+        for client in ignored:
             ike_sa, window = self._find(client)
             if ike_sa is None or window is None or window.ignored is None:
                 continue
             if not self._is_ignored(client, window.ignored):
                 continue
             if self._may_be_answered(client) or now_ns < window.told_ns:
-                self._ignored.set(client, now_ns + _ASKING_NS)
+                self._deadlines.set(Due.IGNORED, client, now_ns + _ASKING_NS)
                 continue
             is_repeated = window.ignored < ike_sa.message_id_responder
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
@@ -502,9 +489,6 @@ class IkeWindows(Part):
         owned = self._replicator.get(client)
         assert owned is not None
         return owned.is_asked and owned.remote == owned.record.state.ike_sa.remote
-
-    def next_deadline_ns(self) -> int | None:
-        return earliest(self._unanswered.next_deadline_ns(), self._ignored.next_deadline_ns())
 
     def _find(self, client: ClientId) -> tuple[IkeSa | None, IkeWindow | None]:
         """The IKE_SA of an owned client, and its window, if that is not the one of an earlier IKE_SA."""

@@ -13,6 +13,7 @@ from gossipsa.identifiers import Holder
 from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
+from gossipsa.takeover.deadlines import Deadlines
 from gossipsa.takeover.peers import Peers, ToldAddresses
 
 
@@ -30,6 +31,7 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     ledger: LaneLedger
     told_addresses: ToldAddresses
     """Where clients are served."""
+    deadlines: Deadlines
     outbox: Outbox
     """Takes what is to be done, said and reported."""
     random: Random
@@ -47,5 +49,6 @@ class Part:
         self._replicator = shared.replicator
         self._store = shared.store
         self._told_addresses = shared.told_addresses
+        self._deadlines = shared.deadlines
         self._outbox = shared.outbox
         self._entropy = shared.entropy

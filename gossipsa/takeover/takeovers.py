@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.effects import RemoveClient, RestoreClient, SendIke
-from gossipsa.core.timers import Timers
 from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName, Holder
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.replication.client_index import ClientIndex
 from gossipsa.replication.messages import ReturnRecords
 from gossipsa.replication.record import ClientRecord
+from gossipsa.takeover.deadlines import Due
 from gossipsa.takeover.installing import ProvisionalInstall, Succession
 from gossipsa.takeover.messages import CeilingClaim, ClientClaim, OfferOutcome
 from gossipsa.takeover.news import GatheredMessages
@@ -34,7 +34,6 @@ from gossipsa.takeover.states import (
 from gossipsa.takeover.turns import Turns
 from gossipsa.takeover.unheard_calls import CalledOwners
 
-_DUE_AT_ONCE = 64
 _BEGUN_AT_ONCE = 16
 """Clients that get a slot, or whose turn came: some 5 ms of work, and then others have theirs."""
 _CLAIMED_A_SLOT = 2
@@ -73,7 +72,7 @@ class Takeovers(Part):
         self._has_ike_daemon = True
         self._attempts: dict[ClientId, Attempt] = {}
         self._by_spis: ClientIndex[IkeSpis] = ClientIndex()
-        self._timers: Timers[ClientId] = Timers()
+        self._deadlines.on(Due.TAKEOVER, self._go_on)
         self._quiet_ns: dict[ClientId, int] = {}
         """Clients of which nothing is installed before they answer, and since when."""
         self._served_here: list[ClientRecord] = []
@@ -124,7 +123,7 @@ class Takeovers(Part):
         attempt = self.add(record)
         turn_ns = self._turn_ns(record)
         if turn_ns:
-            self._timers.set(record.client, now_ns + turn_ns)
+            self._deadlines.set(Due.TAKEOVER, record.client, now_ns + turn_ns)
         else:
             self._take_turn(attempt, now_ns)
         return attempt
@@ -161,7 +160,7 @@ class Takeovers(Part):
         attempt.state = after
         self._slots += attempt.has_slot - had_slot
         self._claimed += (after in CLAIMED) - (before in CLAIMED)
-        self._timers.cancel(attempt.client)
+        self._deadlines.cancel(Due.TAKEOVER, attempt.client)
         self._unclaimed.discard(attempt.client)
         self._queue.discard(attempt.client)
         match after:
@@ -180,7 +179,7 @@ class Takeovers(Part):
             case State.YIELDED:
                 assert attempt.rival is not None
                 self._turns.claimed(attempt.owner, by=attempt.rival, now_ns=now_ns)
-                self._timers.set(attempt.client, now_ns + self._settings.hold_retry_ns)
+                self._deadlines.set(Due.TAKEOVER, attempt.client, now_ns + self._settings.hold_retry_ns)
             case State.REMOVING:
                 self._remove(attempt, before, event, now_ns)
             case State.HELD:
@@ -217,7 +216,7 @@ class Takeovers(Part):
         """What is sent to a client reaches it, and its answer us, since a moment."""
         for attempt in self.with_ike_sa(spis):
             if attempt.state in (State.REDIRECTING, State.HELD):
-                self._deadline(attempt, now_ns)
+                self._go_on(attempt.client, now_ns)
             elif attempt.state is State.INSTALLING:
                 self._try_way(attempt)
 
@@ -250,14 +249,10 @@ class Takeovers(Part):
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         is_due = self._has_next or (bool(self._unclaimed) and self.room > 0)
-        return now_ns if is_due else self._timers.next_deadline_ns()
+        return now_ns if is_due else None
 
     def tick(self, *, now_ns: int) -> None:
-        """Whatever is due, some clients at a time."""
-        for client in self._timers.pop_due(now_ns, at_most=_DUE_AT_ONCE):
-            attempt = self._attempts.get(client)
-            if attempt is not None:
-                self._deadline(attempt, now_ns)
+        """Claims clients that have waited for room, some at a time."""
         for _ in range(_BEGUN_AT_ONCE):
             next_client = self._unclaimed.first() if self.room else None
             if next_client is None:
@@ -282,12 +277,14 @@ class Takeovers(Part):
         else:
             self._unclaimed.add(attempt.client, activity=self._store.activity(attempt.client))
 
-    def _deadline(self, attempt: Attempt, now_ns: int) -> None:
+    def _go_on(self, client: ClientId, now_ns: int) -> None:
+        """It has waited long enough in its step."""
+        attempt = self._attempts[client]
         match attempt.state:
             case State.WAITING:
                 left_until_ns = self._left_until_ns(attempt)
                 if now_ns < left_until_ns:
-                    self._timers.set(attempt.client, left_until_ns)
+                    self._deadlines.set(Due.TAKEOVER, attempt.client, left_until_ns)
                 else:
                     self._take_turn(attempt, now_ns)
             case State.CLAIMING:
@@ -318,12 +315,9 @@ class Takeovers(Part):
         elif self._leave_to_owner(attempt, now_ns):
             pass
         elif event is Event.CLAIM_DEFERRED:
-            self._timers.set(attempt.client, now_ns + self._settings.claim_retry_ns)
+            self._deadlines.set(Due.TAKEOVER, attempt.client, now_ns + self._settings.claim_retry_ns)
         else:
-            self._timers.set(
-                attempt.client,
-                now_ns + self._turn_ns(record),
-            )
+            self._deadlines.set(Due.TAKEOVER, attempt.client, now_ns + self._turn_ns(record))
 
     def _claim(self, attempt: Attempt, now_ns: int) -> None:
         record = self._store.get(attempt.client)
@@ -351,7 +345,9 @@ class Takeovers(Part):
             self._messages.claim(name, claim, owner=attempt.owner)
             longest_ns = max(longest_ns, self._peers.round_trip_ns(name), self._claim_answer_ns.get(name, 0))
         attempt.claimed_ns = now_ns
-        self._timers.set(attempt.client, now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
+        self._deadlines.set(
+            Due.TAKEOVER, attempt.client, now_ns + 2 * longest_ns + self._settings.claim_wait_ns
+        )
 
     def claim_answered(self, attempt: Attempt, name: GatewayName, *, now_ns: int) -> None:
         """A holder took so long to answer, or has not answered yet."""
@@ -444,7 +440,7 @@ class Takeovers(Part):
             for data in requests:
                 self._outbox.do(SendIke(source=redirect.local, destination=remote, data=data))
         # To say it twice to those that are slow makes them slower.
-        self._timers.set(attempt.client, now_ns + max(wait_ns, 2 * self._answer_ns))
+        self._deadlines.set(Due.TAKEOVER, attempt.client, now_ns + max(wait_ns, 2 * self._answer_ns))
 
     def _commit(self, attempt: Attempt, now_ns: int) -> None:
         """The client answered: it is ours from here on, whatever comes."""
@@ -553,7 +549,9 @@ class Takeovers(Part):
             return
         if attempt.held_until_ns is None:
             attempt.held_until_ns = now_ns + self._settings.hold_ns
-        self._timers.set(attempt.client, min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns))
+        self._deadlines.set(
+            Due.TAKEOVER, attempt.client, min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns)
+        )
         self._listen(attempt, record.state.ike_sa.spis)
         if event is Event.UNFIT:
             # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).
@@ -589,7 +587,7 @@ class Takeovers(Part):
         if attempt.released or record is None or not self._peers.is_alive(attempt.owner):
             return False
         if self.remind_restarted_owner(record):
-            self._timers.set(attempt.client, now_ns + self._settings.hold_retry_ns)
+            self._deadlines.set(Due.TAKEOVER, attempt.client, now_ns + self._settings.hold_retry_ns)
         else:
             self.fire(attempt, Event.OWNER_ALIVE, now_ns=now_ns)
         return True
@@ -630,7 +628,7 @@ class Takeovers(Part):
     def _forget(self, attempt: Attempt) -> None:
         self._attempts.pop(attempt.client, None)
         self._quiet_ns.pop(attempt.client, None)
-        self._timers.cancel(attempt.client)
+        self._deadlines.cancel(Due.TAKEOVER, attempt.client)
         self._unclaimed.discard(attempt.client)
         self._queue.discard(attempt.client)
         self._listen(attempt)

@@ -276,7 +276,7 @@ MUTATIONS = (
         checker="SingleOwner",
         plant=lambda: both(
             patched(Conflicts, "meet", lambda *_, **__: False),
-            patched(Conflicts, "tick", lambda *_, **__: None),
+            patched(Conflicts, "_yield_silent", lambda *_, **__: None),
         ),
     ),
     Mutation(

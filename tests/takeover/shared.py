@@ -11,6 +11,7 @@ from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
 from gossipsa.swim.settings import LAN
+from gossipsa.takeover.deadlines import Deadlines
 from gossipsa.takeover.part import Shared
 from gossipsa.takeover.peers import Peers, ToldAddresses
 from tests.client_states import GATEWAY
@@ -37,6 +38,7 @@ def make_shared(
         store=RecordStore(ledger),
         ledger=ledger,
         told_addresses=ToldAddresses(me=me.gateway, own=own, peers=peers),
+        deadlines=Deadlines(),
         outbox=Outbox() if outbox is None else outbox,
         random=Random(1),
         entropy=Random(2).randbytes,

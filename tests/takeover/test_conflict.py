@@ -67,6 +67,7 @@ class Owner:
         state = make_client_state(Random(1), message_id_initiator=3)
         shared = self.shared = make_shared(ME, peers=AllLive(), own=(state.ike_sa.local.address,))
         self.outbox, self.replicator = shared.outbox, shared.replicator
+        self.deadlines = shared.deadlines
         self.announcer = Announcer(shared)
         self.rekeys = PacedRekeys(shared)
         self.used_message_ids = UsedMessageIds(shared)
@@ -164,8 +165,8 @@ def test_silent_client_that_connected_twice_is_asked_before_it_is_given_up(owner
 def test_client_that_the_rival_leaves_to_us_stays(owner: Owner) -> None:
     assert not owner.meet(SPOKE_NS)
     owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
-    assert owner.conflicts.next_deadline_ns() is None
-    owner.conflicts.tick(now_ns=SPOKE_NS + PATIENCE_NS)
+    assert owner.deadlines.next_deadline_ns() is None
+    owner.deadlines.tick(now_ns=SPOKE_NS + PATIENCE_NS)
     assert CLIENT in owner.replicator
 
 
@@ -194,7 +195,7 @@ def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(ow
     assert owner.owned().record.epoch == Epoch(RIVAL.epoch.counter + 1, ME.boot)
     assert owner.owned().installed.in_use == {7: NumberRange(1 << 30, 2 << 30)}
     assert owner.reported() == ["owner-contested", "owner-asserted"]
-    assert owner.conflicts.next_deadline_ns() is None
+    assert owner.deadlines.next_deadline_ns() is None
     assert owner.rekeys.next_deadline_ns() is not None
 
 
@@ -221,20 +222,20 @@ def test_word_that_may_be_older_than_the_conflict_settles_nothing(owner: Owner) 
 
 def test_client_that_keeps_silent_in_a_conflict_is_yielded(owner: Owner) -> None:
     owner.meet(SPOKE_NS)
-    deadline_ns = owner.conflicts.next_deadline_ns()
+    deadline_ns = owner.deadlines.next_deadline_ns()
     assert deadline_ns == SPOKE_NS + PATIENCE_NS
-    owner.conflicts.tick(now_ns=deadline_ns - 1)
+    owner.deadlines.tick(now_ns=deadline_ns - 1)
     assert CLIENT in owner.replicator
-    owner.conflicts.tick(now_ns=deadline_ns)
+    owner.deadlines.tick(now_ns=deadline_ns)
     assert CLIENT not in owner.replicator
-    assert owner.conflicts.next_deadline_ns() is None
+    assert owner.deadlines.next_deadline_ns() is None
 
 
 def test_repeated_news_of_a_rival_do_not_prolong_the_wait_and_the_highest_epoch_counts(owner: Owner) -> None:
     higher = Rival(OTHER, Epoch(8, RIVAL.epoch.boot))
     for rival, now_ns in ((RIVAL, SPOKE_NS), (higher, SPOKE_NS + 10), (RIVAL, SPOKE_NS + 20)):
         assert not owner.meet(now_ns, rival)
-    assert owner.conflicts.next_deadline_ns() == SPOKE_NS + PATIENCE_NS
+    assert owner.deadlines.next_deadline_ns() == SPOKE_NS + PATIENCE_NS
     owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch.counter == 9
 

@@ -45,7 +45,7 @@ class Taker:
         self.outbox, self.replicator = owner.outbox, owner.replicator
         self.state = with_expected(owner.owned().record.state, EXPECTED)
         self.replicator.change(CLIENT, self.state)
-        self.windows = owner.ike_windows
+        self.windows, self.deadlines = owner.ike_windows, owner.deadlines
         self.windows.has(CLIENT)
         self.now_ns = 10**9
 
@@ -57,6 +57,7 @@ class Taker:
         """What the IKE daemon is told some time later, reports left out."""
         self.outbox.effects.clear()
         self.now_ns += after_ns
+        self.deadlines.tick(now_ns=self.now_ns)
         self.windows.finish(now_ns=self.now_ns)
         return [effect for effect in self.outbox.effects if isinstance(effect, ExpectRequest)]
 

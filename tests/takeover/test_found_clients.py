@@ -26,7 +26,7 @@ def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked(
     connection = RecordVersion(client=ClientId(bytes([1]) * 16), epoch=RIVAL.epoch, sequence=1)
     rival = msgspec.structs.replace(RIVAL, connection=connection, is_same=True)
     assert not owner.meet(SPOKE_NS, rival)
-    owner.conflicts.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
+    owner.deadlines.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
     assert owner.conflicts.take_silent() == {}
     assert CLIENT not in owner.replicator
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 from random import Random
 
+import msgspec
 import pytest
 
 from gossipsa.core.effects import ActivateClient, RemoveClient, SendIke
 from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.timers import earliest
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import peek_header
@@ -27,7 +29,7 @@ from gossipsa.takeover.messages import (
     OfferOutcome,
 )
 from gossipsa.takeover.redirect import Redirect
-from tests.takeover.shared import make_shared
+from gossipsa.takeover.unheard_calls import PATIENCE_NS
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
 from tests.takeover.test_redirect import Client
 
@@ -45,12 +47,7 @@ class Move:
         self.raised: list[Epoch] = []
         self.now_ns = SPOKE_NS
         self.handovers = Handovers(
-            make_shared(
-                ME,
-                peers=peers or AllLive(),
-                replicator=self.owner.replicator,
-                outbox=self.outbox,
-            ),
+            msgspec.structs.replace(self.owner.shared, peers=peers or AllLive()),
             conflicts=self.owner.conflicts,
             used_message_ids=self.owner.used_message_ids,
             go_above=self._go_above,
@@ -92,12 +89,19 @@ class Move:
         rival = rival or Rival(OTHER, Epoch(2, TARGET.boot))
         return self.handovers.taken(self.owner.owned(), rival, now_ns=self.now_ns)
 
+    def next_deadline_ns(self) -> int | None:
+        return earliest(self.owner.deadlines.next_deadline_ns(), self.handovers.next_deadline_ns())
+
+    def tick(self) -> None:
+        self.owner.deadlines.tick(now_ns=self.now_ns)
+        self.handovers.tick(now_ns=self.now_ns)
+
     def pass_time(self) -> None:
         self.redirects()
-        due_ns = self.handovers.next_deadline_ns()
+        due_ns = self.next_deadline_ns()
         assert due_ns is not None
         self.now_ns = due_ns
-        self.handovers.tick(now_ns=self.now_ns)
+        self.tick()
 
     def removals(self) -> list[RemoveClient]:
         return [effect for effect in self.outbox.effects if isinstance(effect, RemoveClient)]
@@ -189,7 +193,7 @@ def test_a_target_that_never_says_that_it_serves_is_not_awaited_for_long(move: M
     move.pass_time()
     assert len(move.removals()) == 1
     assert move.now_ns - began_ns <= 2 * SECOND
-    assert move.handovers.next_deadline_ns() is None
+    assert move.next_deadline_ns() is None
 
 
 def test_a_client_whose_target_dies_while_it_leaves_is_removed_at_once(move: Move) -> None:
@@ -264,9 +268,9 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
     for data in move.redirects()[seen:]:
         answer = client.hear(data)
         if answer is not None:
-            used.ike_received(peek_header(answer), answer, now_ns=move.now_ns)
+            used.ike_received(CLIENT, peek_header(answer), answer, now_ns=move.now_ns)
     assert client.expects == owned.record.state.ike_sa.message_id_initiator
-    assert used.next_deadline_ns() is None
+    assert move.next_deadline_ns() is None
     assert move.now_ns - SPOKE_NS < 6 * SECOND
 
 
@@ -336,7 +340,7 @@ def test_a_client_that_is_deleted_meanwhile_is_forgotten(move: Move) -> None:
     move.owner.replicator.disown(CLIENT)
     move.hear(OfferOutcome.GAVE_UP)
     assert len(move.handovers) == 0
-    assert move.handovers.next_deadline_ns() is None
+    assert move.next_deadline_ns() is None
     assert move.redirects() == []
 
 
@@ -344,10 +348,10 @@ def test_a_client_is_called_back_once_the_taker_that_called_it_is_lost() -> None
     stays = Move()
     stays.hear(OfferOutcome.REFUSED)
     stays.hear(OfferOutcome.CALLED, message_id=7)
-    assert stays.handovers.next_deadline_ns() is None
+    assert stays.next_deadline_ns() is None
     stays.now_ns += SETTINGS.hold_retry_ns
     stays.handovers.gateway_lost(GatewayName("third"), now_ns=stays.now_ns)
-    assert stays.handovers.next_deadline_ns() is None
+    assert stays.next_deadline_ns() is None
     stays.handovers.gateway_lost(OTHER, now_ns=stays.now_ns)
     stays.pass_time()
     client = Client(stays.owner.owned().record.state, expects=7)
@@ -385,10 +389,10 @@ def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, 
     if was_told:
         roamed.hear(OfferOutcome.GAVE_UP)
     roamed.hear(OfferOutcome.GAVE_UP, remote=Endpoint(IPv4Address("172.16.5.6"), 4500))
-    due_ns = roamed.handovers.next_deadline_ns()
+    due_ns = roamed.next_deadline_ns()
     assert due_ns is not None
     # The core does that first: what was heard meanwhile still counts afterwards.
-    roamed.owner.conflicts.tick(now_ns=due_ns)
+    roamed.owner.deadlines.tick(now_ns=due_ns)
     roamed.pass_time()
     assert (CLIENT in roamed.handovers) == was_told
 
@@ -510,7 +514,8 @@ def test_a_client_that_has_yet_to_decide_between_two_owners_is_not_called_back()
     contested.hear(OfferOutcome.CALLED)
     contested.handovers.gateway_lost(OTHER, now_ns=contested.now_ns)
     assert not contested.owner.meet(contested.now_ns)
-    contested.pass_time()
+    contested.now_ns += PATIENCE_NS
+    contested.handovers.tick(now_ns=contested.now_ns)
     assert contested.redirects() == []
     contested.owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
     contested.pass_time()
@@ -539,8 +544,8 @@ class ReservingMove(Move):
         self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)))
 
     def offers(self) -> list[object]:
-        self.now_ns = self.handovers.next_deadline_ns() or self.now_ns
-        self.handovers.tick(now_ns=self.now_ns)
+        self.now_ns = self.next_deadline_ns() or self.now_ns
+        self.tick()
         return [message for message in self.sent() if isinstance(message, OfferClients)]
 
 
@@ -586,23 +591,18 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
     used = move.owner.used_message_ids
     move.hear(outcome)
     seen = 0
-    while CLIENT in move.handovers or used.next_deadline_ns() is not None:
+    while CLIENT in move.handovers or move.next_deadline_ns() is not None:
         move.handovers.activated(CLIENT, now_ns=move.now_ns)
         sent = [each.data for each in move.outbox.effects if isinstance(each, SendIke)][seen:]
         seen += len(sent)
         for answer in filter(None, map(client.hear, sent)):
             header = peek_header(answer)
-            late = used.ike_received(header, answer, now_ns=move.now_ns)
+            late = used.ike_received(CLIENT, header, answer, now_ns=move.now_ns)
             assert late is None
             move.handovers.ike_received(CLIENT, answer, now_ns=move.now_ns)
         if not sent:
-            move.now_ns = min(
-                due_ns
-                for due_ns in (move.handovers.next_deadline_ns(), used.next_deadline_ns())
-                if due_ns is not None
-            )
-            move.handovers.tick(now_ns=move.now_ns)
-            used.tick(now_ns=move.now_ns)
+            move.now_ns = move.next_deadline_ns()
+            move.tick()
     assert client.expects == move.owner.owned().record.state.ike_sa.message_id_initiator
     # Nobody called a client that the target did not want.
     assert bool(move.raised) == (outcome is OfferOutcome.GAVE_UP)

@@ -41,7 +41,7 @@ class Restart:
 
     def sent(self, *, at_ns: int = SPOKE_NS + SECOND) -> list[bytes]:
         self.owner.outbox.effects.clear()
-        self.windows.tick(now_ns=at_ns)
+        self.owner.deadlines.tick(now_ns=at_ns)
         return [effect.data for effect in self.owner.outbox.effects if isinstance(effect, SendIke)]
 
 
@@ -57,8 +57,8 @@ def test_client_that_does_not_answer_gets_a_request_in_place_of_the_lost_one(res
     answer = client.hear(data)
     assert answer is not None
     assert client.expects == restart.first
-    restart.owner.used_message_ids.ike_received(peek_header(answer), answer, now_ns=SPOKE_NS + SECOND)
-    assert restart.owner.used_message_ids.next_deadline_ns() is None
+    restart.owner.used_message_ids.ike_received(CLIENT, peek_header(answer), answer, now_ns=SPOKE_NS + SECOND)
+    assert restart.owner.deadlines.next_deadline_ns() is None
 
 
 def test_client_that_answers_gets_nothing(restart: Restart) -> None:
@@ -78,7 +78,7 @@ def test_forged_answer_and_answer_to_the_former_ike_daemon_count_for_nothing(res
 
 def test_client_is_not_asked_before_the_ike_daemon_asks_it(restart: Restart) -> None:
     restart.windows.changed(CLIENT, now_ns=SPOKE_NS)
-    assert restart.windows.next_deadline_ns() is None
+    assert restart.owner.deadlines.next_deadline_ns() is None
 
 
 def test_what_the_client_does_meanwhile_gives_it_no_more_time(restart: Restart) -> None:

@@ -54,16 +54,16 @@ class Exchange:
         used, effects = self.owner.used_message_ids, self.owner.outbox.effects
         effects.clear()
         used.catch_up(CLIENT, self.redirect, now_ns=self.now_ns)
-        while effects or used.next_deadline_ns() is not None:
+        while effects or self.owner.deadlines.next_deadline_ns() is not None:
             if not effects:
-                self.now_ns = used.next_deadline_ns() or self.now_ns
-                used.tick(now_ns=self.now_ns)
+                self.now_ns = self.owner.deadlines.next_deadline_ns() or self.now_ns
+                self.owner.deadlines.tick(now_ns=self.now_ns)
                 continue
             effect = effects.pop(0)
             assert isinstance(effect, SendIke)
             self.tell(
                 effect.data,
-                lambda answer: used.ike_received(peek_header(answer), answer, now_ns=self.now_ns),
+                lambda answer: used.ike_received(CLIENT, peek_header(answer), answer, now_ns=self.now_ns),
             )
             yield self.client.expects
 
