@@ -22,7 +22,18 @@ from types import CodeType, FunctionType
 import gossipsa
 
 _ROOT = Path(gossipsa.__file__).parent
-_FOLDERS = ("core", "takeover", "replication", "addresses", "tickets", "swim", "mesh")
+_FOLDERS = (
+    "core",
+    "takeover",
+    "restart",
+    "leases",
+    "movability",
+    "replication",
+    "addresses",
+    "tickets",
+    "swim",
+    "mesh",
+)
 _NOTE = "_reached_by_a_run"
 
 

@@ -24,7 +24,9 @@ FORBIDDEN = {
     "time",
     "trio",
 }
-PACKAGES = ("swim", "replication", "doors", "takeover", "addresses", "wire", "ikev2", "ipsec")
+_BELOW_TAKEOVER = {"doors", "replication", "wire", "ikev2", "ipsec"}
+_ON_TAKEOVER = ("restart", "leases", "movability")
+PACKAGES = ("swim", "takeover", "addresses", *_ON_TAKEOVER, *sorted(_BELOW_TAKEOVER))
 CORE = sorted(path for package in (*PACKAGES, "core", "mesh") for path in (ROOT / package).glob("*.py"))
 SHARED = {"effects", "inputs", "outbox", "settings", "timers"}
 """Of core/: what its parts are given, and give. All else there is made of the parts."""
@@ -35,8 +37,9 @@ MAY_IMPORT = {
     "swim": {"swim"},
     "replication": {"replication", "wire", "ipsec"},
     "doors": {"doors", "replication", "wire", "ikev2", "ipsec"},
-    "takeover": {"takeover", "doors", "replication", "wire", "ikev2", "ipsec"},
-    "addresses": {"addresses", "takeover", "replication", "wire", "ikev2", "ipsec"},
+    "takeover": {"takeover", *_BELOW_TAKEOVER},
+    **{package: {package, "takeover", *_BELOW_TAKEOVER} for package in _ON_TAKEOVER},
+    "addresses": {"addresses", "restart", "takeover", "replication", "wire", "ikev2", "ipsec"},
 }
 
 

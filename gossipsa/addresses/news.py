@@ -8,7 +8,7 @@ from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.served_clients import Copies
 from gossipsa.addresses.states import State
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
-from gossipsa.takeover.adoption import SETTLING_NS
+from gossipsa.restart.unused_routes import SETTLING_NS
 
 _S = 1_000_000_000
 

@@ -54,7 +54,7 @@ from gossipsa.core.outbox import Outbox
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
-from gossipsa.takeover.adoption import SETTLING_NS
+from gossipsa.restart.unused_routes import SETTLING_NS
 from gossipsa.takeover.peers import Peers
 
 _MS = 1_000_000

@@ -1,7 +1,7 @@
 """All that a gateway does for clients: serves its own, keeps records of others', takes over, hands over.
 
-The parts are in `replication` and `takeover`. Here they are put together, and told what happens in the order
-that they rely on.
+The parts are in `replication`, `takeover` and the folders that build on those. Here they are put together,
+and told what happens in the order that they rely on.
 """
 
 from __future__ import annotations
@@ -23,6 +23,10 @@ from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.leases.address_book import AddressBook
+from gossipsa.leases.kept_addresses import KeptAddresses
+from gossipsa.movability.fitness import Fitness
+from gossipsa.movability.news import Movability
 from gossipsa.replication import messages as replication
 from gossipsa.replication.audit import Audited, Auditor
 from gossipsa.replication.audits import Audits
@@ -31,15 +35,14 @@ from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
+from gossipsa.restart.adoption import Adoption, clients_named_in
+from gossipsa.restart.unused_routes import UnusedRoutes
 from gossipsa.takeover import messages as takeover
-from gossipsa.takeover.address_book import AddressBook, KeptAddresses
-from gossipsa.takeover.adoption import Adoption, UnusedRoutes, clients_named_in
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.dead_gateways import LeftGateways
 from gossipsa.takeover.deadlines import Deadlines
-from gossipsa.takeover.fitness import Fitness, Movability
 from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
 from gossipsa.takeover.kept_records import KeptRecords
@@ -184,7 +187,7 @@ class Clients:
             coordinator=self._coordinator,
             conflicts=self._conflicts,
             connections=self._connections,
-            addresses=self._addresses,
+            leased=self._addresses.check,
             backlog=self._backlog,
         )
         self._kept_records = KeptRecords(

@@ -83,7 +83,7 @@ class PackedRecord(msgspec.Struct, gc=False):
     """Higher for a client whose owner told later of something that it had sent."""
     demands: int = 0
     """Of the client to whoever takes it over, as they were when it was last found out whether we could; 0 for
-    never. See `takeover.fitness`."""
+    never. See `movability.fitness`."""
     obstacle: str = ""
     """Why we could not; an empty text if we could, as far as we know."""
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.core.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.owned_record import OwnedRecord, Rival
-from gossipsa.takeover.address_book import AddressBook
+from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections, has_spoken
 from gossipsa.takeover.coordinator import Coordinator
@@ -19,7 +21,11 @@ _FINDING_NS = 2_000_000_000
 
 
 class OwnClients(Part):
-    """Makes records of them, and keeps those up to date."""
+    """Makes records of them, and keeps those up to date.
+
+    Args:
+        leased: hears of a client that our IKE daemon has given virtual addresses.
+    """
 
     def __init__(
         self,
@@ -28,14 +34,14 @@ class OwnClients(Part):
         coordinator: Coordinator,
         conflicts: Conflicts,
         connections: Connections,
-        addresses: AddressBook,
+        leased: Callable[[ClientRecord], None],
         backlog: Backlog,
     ) -> None:
         super().__init__(shared)
         self._coordinator = coordinator
         self._conflicts = conflicts
         self._connections = connections
-        self._addresses = addresses
+        self._leased = leased
         self._backlog = backlog
         self.has_seen_ike_daemon = False
         """True if one has been up since our own start: another one lacks its clients."""
@@ -66,7 +72,7 @@ class OwnClients(Part):
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != owned.record.virtual_addresses:
             # Charon tells of them after the client.
-            self._addresses.check(owned.record)
+            self._leased(owned.record)
         if _behind(before.state) != _behind(state):
             self._outbox.do(RouteClient(client=client, state=state, present=True))
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
@@ -134,7 +140,7 @@ class OwnClients(Part):
             # Else it may have been there before us, and have said nothing yet.
             self._conflicts.hear(client, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
-        self._addresses.check(owned.record)
+        self._leased(owned.record)
         # Before the client's former connection is taken out, which has the same address.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))

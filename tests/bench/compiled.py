@@ -14,7 +14,20 @@ import msgspec
 from rich.table import Table
 
 _REPOSITORY = Path(__file__).parents[2]
-_PARTS = ("addresses", "core", "ikev2", "ipsec", "mesh", "replication", "swim", "takeover", "tickets")
+_PARTS = (
+    "addresses",
+    "core",
+    "ikev2",
+    "ipsec",
+    "leases",
+    "mesh",
+    "movability",
+    "replication",
+    "restart",
+    "swim",
+    "takeover",
+    "tickets",
+)
 _NOT_COMPILED = {"gossipsa/ipsec/replay_window.py", "gossipsa/ipsec/crypto.py"}
 """They make objects without their constructor, and load modules by name: mypyc refuses both."""
 _SEEDS = range(1, 17)

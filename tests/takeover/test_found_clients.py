@@ -9,8 +9,8 @@ import pytest
 
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId
+from gossipsa.leases.address_book import AddressBook
 from gossipsa.replication.messages import RecordVersion
-from gossipsa.takeover.address_book import AddressBook
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.numbers import RaisedCeilings

@@ -8,7 +8,7 @@ import pytest
 
 from gossipsa.core.effects import KeepAddresses
 from gossipsa.core.outbox import Outbox
-from gossipsa.takeover.address_book import HEARING_NS, KeptAddresses
+from gossipsa.leases.kept_addresses import HEARING_NS, KeptAddresses
 
 _S = 10**9
 ONE, OTHER = IPv4Address("10.9.0.1"), IPv4Address("10.9.0.2")

@@ -14,9 +14,9 @@ from gossipsa.core.inputs import ClientChanged
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import Identity
+from gossipsa.leases.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
 from gossipsa.takeover.messages import HoldAddresses
 from gossipsa.takeover.peers import Peers
 from gossipsa.wire.codec import Decoder, encode

@@ -6,10 +6,6 @@ from the replicas (`Recall`); the IKE daemon says which of the clients it still 
 There may be a hundred thousand: they are taken up some at a time, so that the mesh hears of us meanwhile.
 Each is owned, or released, in one go, and before anything that names it is looked at: nobody can tell that
 not all were at once.
-
-`UnusedRoutes`: whoever could tell of a client that had a route of ours may be gone: replicas that died, an
-IKE daemon that lost its clients while we were away. So a while after a start, ours or the IKE daemon's, a
-gateway announces the clients that it owns, and no others.
 """
 
 from __future__ import annotations
@@ -20,9 +16,9 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.effects import AdoptClients, DeleteUnusedRoutes, RemoveClient, RouteClient
+from gossipsa.core.effects import AdoptClients, RemoveClient, RouteClient
 from gossipsa.core.inputs import ClientsAdopted
-from gossipsa.core.outbox import Outbox, StateMessage
+from gossipsa.core.outbox import StateMessage
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.messages import (
@@ -457,27 +453,3 @@ def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:
             return tuple(update.client for update in updates)
         case _:
             return ()
-
-
-SETTLING_NS = 10_000_000_000
-"""Longer than it takes until an IKE daemon has told of clients without a record: it rekeys them for that."""
-
-
-class UnusedRoutes:
-    """Has them deleted once after each start."""
-
-    def __init__(self, outbox: Outbox) -> None:
-        self._outbox = outbox
-        self._due_ns: int | None = None
-
-    def started(self, *, now_ns: int) -> None:
-        """Clients need some time from here on to be found."""
-        self._due_ns = now_ns + SETTLING_NS
-
-    def tick(self, *, now_ns: int) -> None:
-        if self._due_ns is not None and now_ns >= self._due_ns:
-            self._due_ns = None
-            self._outbox.do(DeleteUnusedRoutes())
-
-    def next_deadline_ns(self) -> int | None:
-        return self._due_ns

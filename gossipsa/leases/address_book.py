@@ -5,18 +5,12 @@ client's home which address it has (`AddressBook`). The home has its IKE daemon 
 (`KeptAddresses`), and where that cannot, sees when one is given to somebody else, or was before it was told.
 The owner tells the whole list, anew whenever it changed or the home came back: nothing needs to be
 acknowledged.
-
-An IKE daemon that starts has forgotten its leases. If its pools can wait for our first word they lease
-nothing before that; so it comes as soon as all gateways in sight had time to tell which addresses they hold.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import lru_cache
 
-from gossipsa.core.effects import KeepAddresses
-from gossipsa.core.outbox import Outbox
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.replication.messages import in_parts
@@ -138,48 +132,3 @@ def _peer_of(record: ClientRecord) -> bytes:
 @lru_cache(maxsize=_PEERS_MAX)
 def _digest_of(*identities: Identity | None) -> bytes:
     return hash_of_identities(*identities).digest()
-
-
-_MS = 1_000_000
-HEARING_NS = 1_500 * _MS
-"""A gateway tells within a second, and its message travels."""
-_HEARING_MAX_NS = 10_000 * _MS
-"""Gateways that come into sight one after the other do not keep our pools shut for longer."""
-_REPEAT_NS = 60_000 * _MS
-"""What the IKE daemon could not do at once it does later: said again, it costs nothing."""
-
-
-class KeptAddresses:
-    """Tells the IKE daemon."""
-
-    def __init__(self, outbox: Outbox) -> None:
-        self._outbox = outbox
-        self._first_ns: int | None = None
-        self._came_ns = 0
-        """When a gateway came into sight last."""
-        self._told: frozenset[IpAddress] | None = None
-        """None until the first word."""
-        self._told_ns = 0
-
-    def gateway_alive(self, *, now_ns: int) -> None:
-        self._came_ns = now_ns
-
-    def ike_daemon_started(self, own: Iterable[IpAddress]) -> None:
-        """It has forgotten all leases, also those of our own clients, which are yet to be put back."""
-        if self._told is not None:
-            self._outbox.do(KeepAddresses(addresses=tuple(self._told.union(own))))
-
-    def tell(self, held: frozenset[IpAddress], *, now_ns: int) -> None:
-        """Called about each second, once it is known which clients an earlier boot left here.
-
-        Args:
-            held: addresses of our pools that clients of other gateways have.
-        """
-        if self._first_ns is None:
-            self._first_ns = now_ns
-            self._came_ns = self._came_ns or now_ns
-        if self._told is None and now_ns < min(self._came_ns + HEARING_NS, self._first_ns + _HEARING_MAX_NS):
-            return
-        if held != self._told or now_ns - self._told_ns >= _REPEAT_NS:
-            self._told, self._told_ns = held, now_ns
-            self._outbox.do(KeepAddresses(addresses=tuple(held)))

@@ -24,7 +24,7 @@ from gossipsa.replication.record import ClientRecord, received_by
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.replication.shards import SHARD_COUNT
 from gossipsa.replication.store import key_ids
-from gossipsa.takeover.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
+from gossipsa.restart.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
 from gossipsa.takeover.messages import AnnounceOwnership, Claim, ClientClaim, Ownership
 from tests.client_states import after_a_rekey, after_a_request
 from tests.hostile.rig import OWN, SECOND, Rig

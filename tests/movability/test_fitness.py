@@ -12,10 +12,10 @@ from gossipsa.core.effects import CheckClients
 from gossipsa.core.inputs import ClientsChecked
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import IpsecMode
+from gossipsa.movability.fitness import Fitness
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.record import ClientRecord, KeyNumbers
-from gossipsa.takeover.fitness import Fitness
 from gossipsa.takeover.redirect import with_endpoints
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 from tests.takeover.shared import make_shared

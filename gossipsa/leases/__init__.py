@@ -1,0 +1,1 @@
+"""Virtual addresses that must not be leased again."""

@@ -1,0 +1,1 @@
+"""Whether clients could be taken over, before any has to be."""

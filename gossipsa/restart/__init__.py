@@ -1,0 +1,1 @@
+"""What an earlier boot of this gateway has left."""
