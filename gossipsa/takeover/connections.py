@@ -81,6 +81,11 @@ class Connections(Part):
             if owned.installed.found_ns is None:
                 # It has just connected, or answered. Of one that was found again that is not known.
                 self.spoke(owned, is_new=True, now_ns=now_ns)
+                continue
+            for other in others:
+                if other.state.shares_ike_sa(owned.record.state) and self._has_living_owner(other):
+                    # That copy came before the client was found.
+                    self._claim(other, owned.record)
 
     def keep_own(self, *, now_ns: int) -> None:
         """Who had an IKE_SA of ours under another id is gone: the client stays, and is called back."""

@@ -85,10 +85,14 @@ class CalledAway:
         known = self._ended.get(client)
         if known is None or (call.was_told and not known.was_told):
             remember(self._ended, client, call)
+        elif known.was_told and not call.was_told:
+            # It was told to come, and is heard elsewhere: there is nothing to wait for.
+            self.hurry(client)
 
     def hurry(self, client: ClientId) -> None:
         """One that was left to us is called back at once."""
-        remember(self._hurried, client, self._ended.pop(client))
+        if client in self._ended:
+            remember(self._hurried, client, self._ended.pop(client))
 
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It failed, left, or began anew: it will never say how its calls ended."""
