@@ -1,7 +1,7 @@
 """All that a gateway does for clients: serves its own, keeps records of others', takes over, hands over.
 
-The parts are in `replication` and `takeover`. Here they are put together, and told what happens in the order
-that they rely on.
+The parts are in `replication`, `takeover` and the folders that build on those. Here they are put together,
+and told what happens in the order that they rely on.
 """
 
 from __future__ import annotations
@@ -23,6 +23,10 @@ from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.leases.address_book import AddressBook
+from gossipsa.leases.kept_addresses import KeptAddresses
+from gossipsa.movability.fitness import Fitness
+from gossipsa.movability.news import Movability
 from gossipsa.replication import messages as replication
 from gossipsa.replication.audit import Audited, Auditor
 from gossipsa.replication.audits import Audits
@@ -31,14 +35,14 @@ from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
+from gossipsa.restart.adoption import Adoption, clients_named_in
+from gossipsa.restart.unused_routes import UnusedRoutes
 from gossipsa.takeover import messages as takeover
-from gossipsa.takeover.address_book import AddressBook, KeptAddresses
-from gossipsa.takeover.adoption import Adoption, UnusedRoutes, clients_named_in
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.dead_gateways import LeftGateways
-from gossipsa.takeover.fitness import Fitness, Movability
+from gossipsa.takeover.deadlines import Deadlines
 from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
 from gossipsa.takeover.kept_records import KeptRecords
@@ -90,6 +94,7 @@ class Clients:
         self._is_draining = False
         self._has_ike_daemon = True
         self._backlog = Backlog()
+        self._deadlines = Deadlines()
         self._audits = Audits(
             auditor=Auditor(
                 replicator=replicator,
@@ -114,6 +119,7 @@ class Clients:
             store=store,
             ledger=ledger,
             told_addresses=told_addresses,
+            deadlines=self._deadlines,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -181,7 +187,7 @@ class Clients:
             coordinator=self._coordinator,
             conflicts=self._conflicts,
             connections=self._connections,
-            addresses=self._addresses,
+            leased=self._addresses.check,
             backlog=self._backlog,
         )
         self._kept_records = KeptRecords(
@@ -516,16 +522,14 @@ class Clients:
         self._backlog.go_on()
         self._adoption.tick(now_ns=now_ns)
         self._replicator.tick()
+        self._deadlines.tick(now_ns=now_ns)
         self._coordinator.tick(now_ns=now_ns)
         self._left_gateways.tick(now_ns=now_ns)
         if not self._coordinator.is_busy(now_ns=now_ns):
             # Clients in silence go before clients that are served.
             self._rekeys.tick(now_ns=now_ns)
-        self._conflicts.tick(now_ns=now_ns)
         self._connections.tick(now_ns=now_ns)
         self._handovers.tick(now_ns=now_ns)
-        self._ike_windows.tick(now_ns=now_ns)
-        self._used_message_ids.tick(now_ns=now_ns)
         if self._adoption.has_settled:
             self._planned_moves.tick(now_ns=now_ns)
             self._unused_routes.tick(now_ns=now_ns)
@@ -533,7 +537,6 @@ class Clients:
         self._audits.tick(now_ns=now_ns)
         self._tickets.tick(now_ns=now_ns)
         self._newcomers.tick(now_ns=now_ns)
-        self._awaited_keys.tick(now_ns=now_ns)
 
     def tell_addresses(self, *, now_ns: int) -> None:
         """Called about each second."""
@@ -558,8 +561,9 @@ class Clients:
         self._handovers.finish(now_ns=now_ns)
         for spis in self.service_addresses.paths.take_callable():
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
-            self._handovers.call_now(spis, now_ns=now_ns)
-            self._used_message_ids.call_now(spis, now_ns=now_ns)
+            if (own := self._replicator.index.with_ike_sa(spis)) is not None:
+                self._handovers.call_now(own, now_ns=now_ns)
+                self._used_message_ids.call_now(own, now_ns=now_ns)
         for address in self.service_addresses.take_came():
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
@@ -607,22 +611,19 @@ class Clients:
         if self._backlog:
             return now_ns
         due_ns = earliest(
+            self._deadlines.next_deadline_ns(),
             self.service_addresses.next_deadline_ns(),
             self._coordinator.next_deadline_ns(now_ns=now_ns),
             self._left_gateways.next_deadline_ns(now_ns=now_ns),
             self._replicator.next_deadline_ns(),
             self._audits.next_deadline_ns(),
             self._announcer.next_deadline_ns(),
-            self._conflicts.next_deadline_ns(),
             self._handovers.next_deadline_ns(),
-            self._used_message_ids.next_deadline_ns(),
-            self._ike_windows.next_deadline_ns(),
             self._adoption.next_deadline_ns(now_ns=now_ns),
             self._ceilings.next_deadline_ns(),
             self._movability.next_deadline_ns(),
             self._tickets.next_deadline_ns(now_ns=now_ns),
             self._newcomers.next_deadline_ns(),
-            self._awaited_keys.next_deadline_ns(),
         )
         if not self._coordinator.is_busy(now_ns=now_ns):
             due_ns = earliest(due_ns, self._rekeys.next_deadline_ns(), self.fitness.next_deadline_ns())
@@ -683,12 +684,12 @@ class Clients:
         except IkeMessageError:
             return
         self.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
-        late = self._used_message_ids.ike_received(header, data, now_ns=now_ns)
-        if late is not None:
-            self._handovers.answered_late(late, now_ns=now_ns)
         self._coordinator.ike_received(header, data, source, now_ns=now_ns)
         client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
         if client is not None:
+            late = self._used_message_ids.ike_received(client, header, data, now_ns=now_ns)
+            if late is not None:
+                self._handovers.answered_late(late, now_ns=now_ns)
             self._handovers.ike_received(client, data, now_ns=now_ns)
             self._ike_windows.hear_from(client, header, data, source, now_ns=now_ns)
             self._ike_windows.hear(client, header, data, now_ns=now_ns)
