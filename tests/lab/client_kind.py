@@ -31,7 +31,7 @@ class ClientKind:
             None has MOBIKE, by which gateways would hear of the other address.
         has_ipv4: gateways have IPv4 outside, also where clients do not need it.
         has_mobike: all of them follow their gateway to another address; else every second one does not.
-        has_local_addrs: the gateways' connections name their addresses; else they accept at any.
+        installs_routes: the gateways' charons make routes to clients, as they do by default.
         has_roam_events: the gateways' charons follow their hosts' addresses, though service addresses move.
     """
 
@@ -44,7 +44,7 @@ class ClientKind:
     is_half_masqueraded: bool = False
     has_ipv4: bool = True
     has_mobike: bool = True
-    has_local_addrs: bool = True
+    installs_routes: bool = False
     has_roam_events: bool = False
 
     @property

@@ -206,7 +206,7 @@ def gateway_charon(
             roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
-        daemon="install_routes = no",
+        daemon=f"install_routes = {'yes' if kind.installs_routes else 'no'}",
     )
     pools = {4: ("leases", gateway.pool), 6: ("leases-6", gateway.pool_6)}
     leases = [pools[version] for version in kind.inside]
@@ -275,8 +275,6 @@ def client_charon(
 
 def _local_addresses(gateway: topology.Gateway, kind: ClientKind) -> list[str]:
     """Where a gateway accepts clients: at service addresses of all gateways, since they may come to it."""
-    if not kind.has_local_addrs:
-        return ["%any"]
     addresses = [gateway.outside(kind.outside)]
     if kind.service is not None:
         addresses += [each.service(kind.outside) for each in topology.GATEWAYS]

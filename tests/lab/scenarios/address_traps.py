@@ -57,7 +57,7 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
     """The address of another gateway comes to the one that has the clients.
 
     Unmended its charon follows the host's addresses, and speaks from one that the clients' NAT keeps out.
-    It would keep one that `local_addrs` names.
+    With `install_routes = no` it asks the kernel in another way, and only tells them of the new address.
     """
 
     def spring(lab: Laboratory) -> int:
@@ -68,7 +68,7 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
         return since_ns
 
     kind = ClientKind(
-        service="route", is_masqueraded=True, has_local_addrs=False, has_roam_events=not is_mended
+        service="route", is_masqueraded=True, installs_routes=True, has_roam_events=not is_mended
     )
     return _watch(results, kind, spring, is_mended=is_mended)
 
