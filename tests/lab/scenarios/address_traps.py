@@ -27,6 +27,8 @@ _CALLED_S = 4.0
 """In that time a taker has tried the way to each client several times."""
 _ANNOUNCED_S = 10.5
 """For so long a gateway tells the link of an address that it has taken."""
+_PROBING_S = 28.0
+"""Then charon has given up a client that does not answer on the path which it has chosen."""
 _WATCHED_S = 8.0
 _A = topology.GATEWAY["a"]
 _ADDRESS = _A.service(4)
@@ -65,6 +67,7 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
         address = topology.GATEWAY["b"].service(4)
         lab.nodes["b"].command("addresses", "move", address, "--to", "a", timeout_s=_TIMEOUT_S)
         lab.wait_until_held("b", by="a", timeout_s=_TIMEOUT_S)
+        time.sleep(_PROBING_S)
         return since_ns
 
     kind = ClientKind(
