@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import partial
 from random import Random
 
 from gossipsa.addresses import messages as addresses
@@ -570,8 +571,8 @@ class Clients:
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
         for address, rival in self.service_addresses.take_regained().items():
-            for client in self._clients_at(address):
-                self._handovers.left_to_us(client, rival, now_ns=now_ns)
+            call_back = partial(self._handovers.left_to_us, by=rival, now_ns=now_ns)
+            self._backlog.begin(call_back, self._clients_at(address))
         for address, replicas in self._adoption.take_released_at().items():
             self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
