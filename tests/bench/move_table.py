@@ -2,26 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from rich.table import Table
 
 from tests.bench.move_or_connect import MoveOrConnect
 
+# One emulated CPU does the work of all hosts. Real clients have their own: so the gateways' share is shown.
+_ROWS: tuple[tuple[str, Callable[[MoveOrConnect], float]], ...] = (
+    ("all connect anew (IKE_SA_INIT, IKE_AUTH), s", lambda run: run.connect_s),
+    ("detected after the power cut, s", lambda run: run.detect_s),
+    ("all moved, from verdict to last answer, s", lambda run: run.move_s),
+    ("of connecting anew", lambda run: run.move_s / run.connect_s),
+    ("gateways' CPU time, connecting: charon, s", lambda run: run.charon_connecting_s),
+    ("gateways' CPU time, moving: charon, s", lambda run: run.charon_moving_s),
+    ("gateways' CPU time, moving: gossipsa, s", lambda run: run.gossipsa_moving_s),
+)
 
-def move_table(found: MoveOrConnect) -> Table:
+
+def move_table(runs: Sequence[MoveOrConnect]) -> Table:
     """Moving against connecting anew."""
-    table = Table(title=f"{found.clients} clients: moved by gossipsa, against connecting anew (one lab run)")
-    for heading in ("what", "seconds", "of connecting anew"):
-        table.add_column(heading, justify="left" if heading == "what" else "right")
-    rows = (
-        ("all connect anew (IKE_SA_INIT, IKE_AUTH)", found.connect_s),
-        ("all moved, from verdict to last answer", found.move_s),
-        ("all moved, from power cut to last answer", found.detect_s + found.move_s),
-    )
-    for what, seconds in rows:
-        table.add_row(what, f"{seconds:.2f}", f"{seconds / found.connect_s:.2f}")
-    table.add_row("detected after the power cut", f"{found.detect_s:.2f}", "")
-    table.add_section()
-    # One emulated CPU does the work of all hosts: so the shares tell what is gossipsa's and what is not.
-    for what, seconds in found.cpu_s.items():
-        table.add_row(f"CPU time while moving: {what}", f"{seconds:.2f}", f"{seconds / found.connect_s:.2f}")
+    table = Table(title="Clients moved by gossipsa, against connecting anew (one lab run a column)")
+    table.add_column("what")
+    for run in runs:
+        table.add_column(f"{run.clients:,}, {run.credentials}", justify="right")
+    for what, figure in _ROWS:
+        table.add_row(what, *(f"{figure(run):.2f}" for run in runs))
     return table

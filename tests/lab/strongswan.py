@@ -30,6 +30,7 @@ ESP_PROPOSAL = "aes128gcm16-esn"
 # With a group, rekeys of the CHILD_SA make a Diffie-Hellman exchange of their own.
 ESP_PROPOSAL_PFS = "aes128gcm16-x25519-esn"
 _STOP_TIMEOUT_S = 20.0
+_POOL_ADDRESSES = 254
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,7 +209,8 @@ def gateway_charon(
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
         daemon=f"install_routes = {'yes' if kind.installs_routes else 'no'}",
     )
-    pools = {4: ("leases", gateway.pool), 6: ("leases-6", gateway.pool_6)}
+    pool = gateway.pool if len(clients) <= _POOL_ADDRESSES else gateway.large_pool
+    pools = {4: ("leases", pool), 6: ("leases-6", gateway.pool_6)}
     leases = [pools[version] for version in kind.inside]
     swanctl = f"""
 connections {{

@@ -84,6 +84,11 @@ class Gateway:
         number = self.pool.split(".")[2]
         return f"10.0.9.10{number}" if version == 4 else f"2001:db8:9::10{number}"
 
+    @property
+    def large_pool(self) -> str:
+        """In place of `pool`, for up to 4,000 clients."""
+        return f"10.99.{16 * int(self.pool.split('.')[2])}.0/20"
+
     def outside(self, version: int) -> str:
         """Its address towards clients, of IP version 4 or 6."""
         return self.address if version == 4 else self.address_6
@@ -405,7 +410,10 @@ def _join_server(gateway: Gateway) -> None:
         [
             f"link set {leg} up",
             f"route add {gateway.inner_address}/32 dev {leg} src {SERVER_ADDRESS}",
-            f"route add {gateway.pool} via {gateway.inner_address} dev {leg} src {SERVER_ADDRESS}",
+            *(
+                f"route add {pool} via {gateway.inner_address} dev {leg} src {SERVER_ADDRESS}"
+                for pool in (gateway.pool, gateway.large_pool)
+            ),
         ],
     )
     _set(SERVER, {f"ipv4/neigh/{leg}/unres_qlen_bytes": 2048})
