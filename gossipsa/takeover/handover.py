@@ -527,8 +527,9 @@ class Handovers(Part):
                     last_redirect=redirect.answered,
                     now_ns=now_ns,
                 )
-                if handover.is_called or (rival is not None and rival.connection is None):
-                    # It may have obeyed the target before, or the rival under these keys.
+                was_left_to_us = client in self._called_away
+                if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
+                    # It may have obeyed another gateway under these keys: its answer ends all calls back.
                     self._go_above(kept, now_ns)
             self._used_message_ids.catch_up(
                 client, redirect, taker=handover.target, is_told=handover.unsent is None, now_ns=now_ns

@@ -75,6 +75,10 @@ class CalledAway:
         self._ended: dict[ClientId, Call] = {}
         self._hurried: dict[ClientId, Call] = {}
 
+    def __contains__(self, client: object) -> bool:
+        """True for one that was left to us, and is yet to be called back."""
+        return client in self._ended or client in self._hurried
+
     def begin(self, client: ClientId, call: Call) -> None:
         """The taker waits for the client's answer."""
         remember(self._open, client, call)
