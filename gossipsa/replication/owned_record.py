@@ -114,6 +114,8 @@ class IkeWindow(msgspec.Struct, gc=False):
     """Of the first request of an IKE daemon that was started anew, until the client answers it."""
     is_found: bool = False
     """True if that IKE daemon went on, and we began anew: nobody knows what the client has yet to take."""
+    made_up_ns: int | None = None
+    """When such a client was sent what it may have missed, until it answers the IKE daemon."""
     answered: int = 0
     """The client has answered all that the IKE daemon asked below this one."""
     expected: int | None = None

@@ -17,7 +17,8 @@ takes the other one's requests in the order of their message IDs (RFC 7296 secti
   client that was out of reach when that asked its last question waits for it still, and the new one gives it
   up in the end. So whoever does not answer the first request after a restart is sent one of ours under the
   message ID of the lost one. A client that is found without its record may lack several: an earlier boot of
-  ours had the IKE daemon leave them out.
+  ours had the IKE daemon leave them out. If it speaks to us and does not answer even then, it has taken
+  requests of another gateway that found it too: the IKE daemon goes on above those.
 - The client may repeat its last request. A gateway that has answered it, and told its replicas so, may die
   before the answer arrives. The taker's IKE daemon neither has that answer nor waits for the request, which
   would come until the client gives up: it has to take it once more.
@@ -56,7 +57,7 @@ from gossipsa.takeover.redirect import Redirect
 RESERVED = 2
 """Message IDs for another gateway: one that the client may just have taken from us, and the next one."""
 _LEFT_OUT_MAX = 8
-"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out."""
+"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out, or another gateway used."""
 _TELLING_NS = 500_000_000
 """Our IKE daemon hears within that time which message IDs to leave out."""
 
@@ -190,6 +191,17 @@ class UsedMessageIds(Part):
             if is_first_known:
                 redirect.next_message_id = message_ids.start
             self.catch_up(client, redirect, now_ns=now_ns)
+
+    def leap(self, client: ClientId, *, now_ns: int) -> None:
+        """An owned client may expect a later request than our IKE daemon asks: both go on above that."""
+        owned = self._replicator.get(client)
+        assert owned is not None
+        known = owned.record.state.ike_sa.message_id_initiator
+        redirect = self.resume(owned.record) or self.stay_here(owned.record, (known,), was_called=True)
+        if redirect is not None:
+            redirect.lead_to(known + _LEFT_OUT_MAX)
+            self.skip(client, redirect)
+            self.catch_up(client, redirect, is_told=False, now_ns=now_ns)
 
     def stay_here(
         self,
@@ -412,6 +424,11 @@ class IkeWindows(Part):
             window.ignored = header.message_id
             if not self._deadlines.has(Due.IGNORED, client):
                 self._deadlines.set(Due.IGNORED, client, now_ns + _ASKING_NS)
+        elif window is not None and window.made_up_ns is not None:
+            is_overdue = now_ns >= window.made_up_ns + _ANSWER_NS and not self._is_contested(client)
+            if is_overdue and is_recent_request(header, data, ike_sa):
+                window.made_up_ns = None
+                self._used_message_ids.leap(client, now_ns=now_ns)
 
     def hear_from(
         self, client: ClientId, header: Header, data: bytes, source: Endpoint, *, now_ns: int
@@ -441,7 +458,7 @@ class IkeWindows(Part):
             window.first_asked = None
             self._deadlines.cancel(Due.UNANSWERED, client)
         if message_id >= window.answered:
-            window.answered = message_id + 1
+            window.answered, window.made_up_ns = message_id + 1, None
             # It may have asked something more at once.
             window.told_ns = now_ns + _ASKING_NS
 
@@ -456,6 +473,7 @@ class IkeWindows(Part):
                 return
             asked = ike_sa.message_id_initiator - 1
             lost = range(max(0, asked - _LEFT_OUT_MAX), asked)
+            window.made_up_ns = now_ns
         else:
             lost = range(window.first_asked - 1, window.first_asked)
         window.first_asked = None
