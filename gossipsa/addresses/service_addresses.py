@@ -396,7 +396,8 @@ class ServiceAddresses(Part):
     def _yield(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
         wait_ns = _TAKING_NS
         if event is Event.FAILED:
-            wait_ns = _FAILED_NS
+            # One that nobody holds has no next taker.
+            wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
         elif event is Event.LEFT:
             self._partings.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))

@@ -403,7 +403,7 @@ class Adoption(Part):
             self._outbox.report("client-released", client=record.client)
             if not self._is_accounted_for(record.client):
                 self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
-                self._conflicts.released(record.client)
+                self._conflicts.released(record)
             # Who returned a record may be no replica any more, and would wait for us for ever.
             holders = dict.fromkeys(self._holders(record))
             kept = self._store.peek(record.client)

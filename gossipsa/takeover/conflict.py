@@ -30,7 +30,14 @@ from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest, obeyed_later
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.deadlines import Due
-from gossipsa.takeover.messages import AnnounceOwnership, CloseWindows, Ownership
+from gossipsa.takeover.messages import (
+    AnnounceOwnership,
+    AnswerOffers,
+    CloseWindows,
+    OfferAnswer,
+    OfferOutcome,
+    Ownership,
+)
 from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.part import Part, Shared
@@ -65,6 +72,15 @@ def whose(owned: OwnedRecord, rival: Rival, *, now_ns: int) -> Whose:
     return Whose.UNHEARD if is_one_ike_sa else Whose.CONNECTED_TWICE
 
 
+class _Released(msgspec.Struct):
+    """A client that was left to whoever has a copy."""
+
+    epoch: Epoch
+    next_message_id: int
+    counters: tuple[SaCounters, ...] | None = None
+    """Its last numbers, once it is taken out."""
+
+
 class Conflicts(Part):
     """The conflicts that wait for a client's word, and the clients that are taken out after one."""
 
@@ -79,8 +95,7 @@ class Conflicts(Part):
         self._leaving: dict[ClientId, tuple[ClientRecord, Rival]] = {}
         """Clients that we own no more, and still have: our last record, and who owns them."""
         self._removing: dict[ClientId, Rival] = {}
-        self._released: dict[ClientId, tuple[SaCounters, ...] | None] = {}
-        """Clients that were left to whoever has a copy: the last numbers, once they are taken out."""
+        self._released: dict[ClientId, _Released] = {}
         self._to_ask: dict[ClientId, Rival] = {}
 
     def hear(self, client: ClientId, *, now_ns: int) -> None:
@@ -210,20 +225,32 @@ class Conflicts(Part):
         if client in self._removing:
             self._close_windows(client, self._removing.pop(client), counters)
         elif client in self._released:
-            self._released[client] = counters
+            self._released[client].counters = counters
 
-    def released(self, client: ClientId) -> None:
-        """It is being taken out, and whoever has a copy may take it."""
-        remember(self._released, client, None)
+    def released(self, record: ClientRecord) -> None:
+        """Its client is being taken out, and whoever has a copy may take it."""
+        remember(
+            self._released, record.client, _Released(record.epoch, record.state.ike_sa.message_id_initiator)
+        )
 
     def succeeded(self, client: ClientId, owner: Rival) -> None:
         """A client that was ours has another owner."""
-        if client in self._released:
-            counters = self._released.pop(client)
-            if counters is None:
-                self._removing[client] = owner
-            else:
-                self._close_windows(client, owner, counters)
+        released = self._released.pop(client, None)
+        if released is None:
+            return
+        if owner.epoch < released.epoch:
+            # We had taken the client from it, and nobody else is left to say so.
+            left = OfferAnswer(
+                client=client,
+                epoch=owner.epoch,
+                outcome=OfferOutcome.GAVE_UP,
+                next_message_id=released.next_message_id,
+            )
+            self._outbox.send(owner.gateway, AnswerOffers(answers=(left,)))
+        if released.counters is None:
+            self._removing[client] = owner
+        else:
+            self._close_windows(client, owner, released.counters)
 
     def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
         if counters:

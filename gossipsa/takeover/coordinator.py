@@ -16,7 +16,7 @@ from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
-from gossipsa.replication.messages import RecordVersion, ReleaseRecords
+from gossipsa.replication.messages import CounterUpdate, RecordVersion, ReleaseRecords
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.dead_gateways import DeadGateways
 from gossipsa.takeover.ike_window import UsedMessageIds, is_recent_request
@@ -26,6 +26,7 @@ from gossipsa.takeover.messages import (
     Claim,
     ClaimAnswer,
     ClientClaim,
+    CloseWindows,
     EndClaims,
     Offer,
     OfferClients,
@@ -393,6 +394,12 @@ class Coordinator(Part):
         if attempt is not None and attempt.state is State.ACTIVATING and attempt.installed and counters:
             # It is being installed anew, and may have sent something since it obeyed.
             self._outbox.do(CloseWindow(client=client, state=attempt.installed, counters=counters))
+        elif (
+            attempt is not None and attempt.with_address and counters and self._peers.is_alive(attempt.owner)
+        ):
+            # At its service address we got its packets without any answer of it, and its owner goes on.
+            update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
+            self._outbox.send(attempt.owner, CloseWindows(updates=(update,)))
         self._result(client, epoch, Event.REMOVED, now_ns)
 
     def is_missing(self, client: ClientId, epoch: Epoch) -> bool:

@@ -445,6 +445,9 @@ class Handovers(Part):
         if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
             # The client has rekeyed since: nothing was left out on this IKE_SA.
             handover.reserved = None
+        if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
+            # The other gateway may speak of the IKE_SA before this one.
+            handover.next_message_id = 0
         message_ids = self._message_ids(handover, owned, now_ns)
         end = max(message_ids) + 2
         earlier = handover.reserved or self._used_message_ids.resume(owned.record)

@@ -168,7 +168,7 @@ class AnswerOffers(Value, frozen=True, tag=31):
 
 
 class CloseWindows(Value, frozen=True, tag=32):
-    """Former owner to the new one, after its SAs are gone: what it received last, under the new epoch."""
+    """To the owner, from a former one or from a taker that had the service address: what it received last."""
 
     updates: Annotated[tuple[CounterUpdate, ...], ListLength]
 

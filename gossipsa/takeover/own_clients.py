@@ -123,12 +123,16 @@ class OwnClients(Part):
                 self._conflicts.hear_claim(owned, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
     def hear_close_windows(self, sender: Holder, message: CloseWindows) -> None:
-        """The former owner, which was not dead, tells the last numbers of clients that are ours now."""
+        """The last numbers of clients that are ours: from the former owner, which was not dead, or from a
+        replica that had their service address for a while."""
         for update in message.updates:
             owned = self._replicator.get(update.client)
-            if owned is None or owned.whereabouts.former != sender:
+            if owned is None:
                 continue
-            owned.whereabouts.former = None
+            if owned.whereabouts.former == sender:
+                owned.whereabouts.former = None
+            elif sender not in owned.copies or not self._told_addresses.moves_with_address(owned.record):
+                continue
             self._replicator.update_counters(update.client, update.counters)
             self._outbox.do(
                 CloseWindow(client=update.client, state=owned.record.state, counters=update.counters)

@@ -192,7 +192,7 @@ class Redirect:
 
     def begin_again(self) -> None:
         """The client may be in reach since a moment: it is told as often as at first."""
-        self._sendings = 0
+        self._sendings = self._tests = 0
 
     def for_further_address(self) -> tuple[bytes, ...]:
         """What a client gets at once that turns out to hear us elsewhere: the likeliest request alone."""

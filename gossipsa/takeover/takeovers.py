@@ -44,6 +44,7 @@ _CLAIM_ANSWER_MAX_NS = 500_000_000
 """Whoever takes longer is not reached by us, or is found dead soon."""
 _CLAIM_WORK_MAX_NS = 20_000_000
 """The same a client, if many are claimed: the holder takes over as many itself."""
+_REFUSED_NS = 500_000_000
 _ANSWERED_WITHIN_NS = 500_000_000
 """A client that took longer did not hear us at first, which says nothing of others."""
 
@@ -207,6 +208,10 @@ class Takeovers(Part):
         """Its owner lives, and has nothing of the client: nobody else serves it from now on."""
         is_new, attempt.released = not attempt.released, True
         if is_new and attempt.state is State.REDIRECTING and attempt.redirect is not None:
+            called, newest = attempt.record, self._store.get(attempt.client)
+            if called and newest and newest.state.ike_sa.remote != called.state.ike_sa.remote:
+                # It has roamed while we called it, and told its owner.
+                attempt.redirect.remote = attempt.remote or newest.state.ike_sa.remote
             attempt.redirect.begin_again()
             self._send_redirect(attempt, now_ns)
         elif is_new and attempt.state is State.HELD:
@@ -549,9 +554,12 @@ class Takeovers(Part):
             return
         if attempt.held_until_ns is None:
             attempt.held_until_ns = now_ns + self._settings.hold_ns
-        self._deadlines.set(
-            Due.TAKEOVER, attempt.client, min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns)
-        )
+        wait_ns = self._settings.hold_retry_ns
+        if attempt.failure and attempt.with_address:
+            # Nobody else can step in, and what the kernel refused it may take in a moment.
+            held_ns = now_ns - (attempt.held_until_ns - self._settings.hold_ns)
+            wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
+        self._deadlines.set(Due.TAKEOVER, attempt.client, min(now_ns + wait_ns, attempt.held_until_ns))
         self._listen(attempt, record.state.ike_sa.spis)
         if event is Event.UNFIT:
             # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).

@@ -213,7 +213,9 @@ class ServiceCluster(Cluster):
         if other is host:
             return self._has_just_turned(client, host)
         known = self.holders()[client].get(host.name)
-        if known is None or known.role != "owner" or host.process is None or other not in self.running():
+        # What it has of a client that it has just found with its IKE daemon is no record yet.
+        has_record = known is not None and known.role == "owner" and bool(known.inbound_spis)
+        if not has_record or host.process is None or other not in self.running():
             return True
         members = host.process.status().members
         return not any(member.name == other.name and member.state == "alive" for member in members)
@@ -263,6 +265,10 @@ class ServiceCluster(Cluster):
         address = client.gateway
         if address not in SERVICE_NETWORK:
             return True
+        is_kept = self.clock.now_ns < self._kept.get(address, 0)
+        if is_kept and self._led_to.get((client.name, address)) is not host:
+            # Its packets go elsewhere, whatever is announced.
+            return False
         # An IKE daemon may have it from before it obeyed another gateway: only a record lets it be called.
         is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
         # Nobody else can step in while its kernel refuses.

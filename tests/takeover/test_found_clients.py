@@ -44,7 +44,7 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
     )
     connections = Connections(shared, handovers=handovers, **parts)
     own = OwnClients(
-        shared, connections=connections, addresses=AddressBook(shared), backlog=Backlog(), **parts
+        shared, connections=connections, leased=lambda _: None, backlog=Backlog(), **parts
     )
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
