@@ -9,7 +9,6 @@ import pytest
 
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId
-from gossipsa.leases.address_book import AddressBook
 from gossipsa.replication.messages import RecordVersion
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.handover import Handovers
@@ -43,9 +42,7 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
         go_above=RaisedCeilings(shared).go_above_target,
     )
     connections = Connections(shared, handovers=handovers, **parts)
-    own = OwnClients(
-        shared, connections=connections, leased=lambda _: None, backlog=Backlog(), **parts
-    )
+    own = OwnClients(shared, connections=connections, leased=lambda _: None, backlog=Backlog(), **parts)
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
     whereabouts = owner.replicator.get(client).whereabouts
