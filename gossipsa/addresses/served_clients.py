@@ -13,6 +13,8 @@ from gossipsa.takeover.peers import Peers
 
 _COUNT_NS = 2_000_000_000
 """Whoever watches the status asks more often than that."""
+_COUNTED_AT_ONCE = 256
+"""So few are counted anew each time: a rehearsal should go by what is, not by what was."""
 
 
 class Copies(Protocol):
@@ -59,7 +61,7 @@ class ServedClients:
 
     def count(self, now_ns: int) -> tuple[Counter[IpAddress], dict[IpAddress, Counter[str]]]:
         """By address, how many there are, and of how many each gateway has a copy. There may be very many."""
-        if now_ns >= self._counted_ns + _COUNT_NS:
+        if self._counts.total() <= _COUNTED_AT_ONCE or now_ns >= self._counted_ns + _COUNT_NS:
             self._counted_ns = now_ns
             self._counts, self._kept = Counter(), {}
             for owned in self._copies.owned():

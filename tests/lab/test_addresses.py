@@ -56,6 +56,9 @@ class TestByCommand:
         assert (listed["holder"], listed["reason"], listed["pinned"]) == (findings["taker"], "taken", True)
         assert listed["takers"] == [findings["third"]]
 
+    def test_a_pin_outlasts_a_restart_of_gossipsa(self, findings: Findings) -> None:
+        assert findings["pinned_after_restart"] == [findings["listed"]["address"]]
+
     def test_a_rehearsal_says_what_the_move_does(self, findings: Findings) -> None:
         assert f"would go to {findings['third']} with 2 of 2 clients" in findings["rehearsed"]
         assert findings["holders_after_rehearsal"] == [findings["taker"]]

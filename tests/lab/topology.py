@@ -240,8 +240,6 @@ def change_address(host: ClientHost, address: str) -> int:
     """Give a host another address in place of its own; return when, in nanoseconds of the wall clock."""
     changed_ns = time.time_ns()
     commands = (
-        # It is no router: what still comes to the old address would go round until its time to live ends.
-        "echo 0 > /proc/sys/net/ipv4/ip_forward",
         f"ip address delete {host.address}/24 dev {host.wan}",
         f"ip address add {address}/24 dev {host.wan}",
         f"ip route replace default via {host.router_address}",
@@ -368,9 +366,15 @@ def towards(name: str) -> str:
     return f"to-{name}"
 
 
+def _forwards(name: str) -> int:
+    """Clients are no routers. One that were would pass on, decrypted, what comes for its virtual address
+    while charon puts that back after a move."""
+    return int(name in (ROUTER, SERVER, *GATEWAY))
+
+
 def _prepare_namespace(name: str) -> None:
     settings = {
-        "ipv4/ip_forward": 1,
+        "ipv4/ip_forward": _forwards(name),
         "ipv4/conf/all/rp_filter": 0,
         "ipv4/conf/default/rp_filter": 0,
         "ipv4/conf/all/send_redirects": 0,
@@ -449,7 +453,7 @@ def _add_ipv6() -> None:
 
 def _prepare_ipv6(name: str) -> None:
     settings = {
-        "ipv6/conf/all/forwarding": 1,
+        "ipv6/conf/all/forwarding": _forwards(name),
         # Addresses outlive a cut.
         "ipv6/conf/all/keep_addr_on_down": 1,
     }

@@ -43,9 +43,10 @@ def address_by_command(results: Path) -> dict[str, Any]:
         lab.wait_replicated(copies=1, without=("a",))
 
         _addresses(lab, taker, "pin", _ADDRESS)
+        listed = json.loads(_addresses(lab, third, "--json"))
         lab.nodes[taker].replace()
         lab.wait_replicated(copies=1, without=("a",))
-        listed = json.loads(_addresses(lab, third, "--json"))
+        after_restart = json.loads(_addresses(lab, taker, "--json"))
         rehearsed = _addresses(lab, taker, "rehearse", _ADDRESS)
         holders_after_rehearsal = lab.address_holders("a")
         moved_ns = time.time_ns()
@@ -68,6 +69,7 @@ def address_by_command(results: Path) -> dict[str, Any]:
             "assigned_to": [assigned_to, cloud.leads_to(_ADDRESS)],
             "refusals_left": len(cloud.api.refusals),
             "listed": next(each for each in listed if each["address"] == _ADDRESS),
+            "pinned_after_restart": [each["address"] for each in after_restart if each["pinned"]],
             "rehearsed": rehearsed,
             "holders_after_rehearsal": holders_after_rehearsal,
             "moved": moved,
