@@ -381,8 +381,11 @@ class IkeWindows(Part):
         """The IKE daemon tells of a client: perhaps that it has asked it something."""
         ike_sa, window = self._find(client)
         if ike_sa is not None and window is None and self._is_at_service_address(ike_sa):
-            # One that was never asked anything here may have obeyed whoever had its address meanwhile.
-            self.found(client, now_ns=now_ns)
+            # One that was never asked anything here may have obeyed whoever had its address meanwhile. One
+            # that we have heard was not found: it has only deleted its CHILD_SAs.
+            new = self._replicator.get(client)
+            if new is not None and new.whereabouts.heard_ns is None:
+                self.found(client, now_ns=now_ns)
         if ike_sa is None or window is None:
             return
         owned = self._replicator.get(client) if window.is_found else None
