@@ -231,7 +231,7 @@ class Handovers(Part):
 
     def _is_heard_anyway(self, owned: OwnedRecord) -> bool:
         """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
-        return self._told_addresses.paths_from(owned.record.state.ike_sa.local.address) is not None
+        return self._told_addresses.is_service_address(owned.record.state.ike_sa.local.address)
 
     def ask(self, client: ClientId, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""

@@ -508,7 +508,7 @@ class IkeWindows(Part):
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
 
     def _is_at_service_address(self, ike_sa: IkeSa) -> bool:
-        return self._told_addresses.paths_from(ike_sa.local.address) is not None
+        return self._told_addresses.is_service_address(ike_sa.local.address)
 
     def _is_contested(self, client: ClientId) -> bool:
         owned = self._replicator.get(client)

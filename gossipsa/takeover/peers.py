@@ -102,6 +102,10 @@ class ToldAddresses:
             return known
         return self._own_for(remote)
 
+    def is_service_address(self, address: IpAddress) -> bool:
+        """True if it moves with its clients."""
+        return self._places is not None and self._places.is_service_address(address)
+
     def is_address_here(self, address: IpAddress) -> bool | None:
         """Whether an address of clients is here, or will be; None for one that does not move, or is
         nowhere."""
@@ -138,7 +142,7 @@ class ToldAddresses:
         Nowhere else than from where it is served, if that address moves with it.
         """
         record = owned.record
-        if self._places is not None and self._places.is_service_address(record.state.ike_sa.local.address):
+        if self.is_service_address(record.state.ike_sa.local.address):
             return ()
         able = [holder for holder in record.replicas if holder not in owned.refusals]
         return tuple(address for holder in able for address in self._peers.ike_addresses(holder.gateway))
@@ -148,7 +152,7 @@ class ToldAddresses:
 
         Nowhere, if that moves with it: at any other one it would be behind.
         """
-        if self._places is not None and self._places.is_service_address(address):
+        if self.is_service_address(address):
             return ()
         found = dict.fromkeys(self.own)
         for holder in record.replicas:

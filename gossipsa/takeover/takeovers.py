@@ -45,6 +45,7 @@ _CLAIM_ANSWER_MAX_NS = 500_000_000
 _CLAIM_WORK_MAX_NS = 20_000_000
 """The same a client, if many are claimed: the holder takes over as many itself."""
 _REFUSED_NS = 500_000_000
+"""Until a client of a service address that the kernel refused is first tried again."""
 _ANSWERED_WITHIN_NS = 500_000_000
 """A client that took longer did not hear us at first, which says nothing of others."""
 

@@ -55,8 +55,7 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
 @pytest.mark.parametrize("had_child_sas", [False, True])
 def test_only_a_found_client_of_a_service_address_is_asked_anew(monkeypatch, had_child_sas: bool) -> None:
     """One that connected here, and has deleted its last CHILD_SA, notices nothing of gossipsa."""
-    monkeypatch.setattr(ToldAddresses, "paths_from", lambda *_: object())
-    monkeypatch.setattr(ToldAddresses, "is_service_address", lambda *_: True, raising=False)
+    monkeypatch.setattr(ToldAddresses, "is_service_address", lambda *_: True)
     owner = Owner()
     client = CLIENT if had_child_sas else ClientId(bytes([2]) * 16)
     bare = msgspec.structs.replace(make_client_state(Random(2), message_id_initiator=0), children=())
