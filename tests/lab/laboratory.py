@@ -261,6 +261,15 @@ class Laboratory:
                 if len(reports) > 1:
                     timeline.add(reports[-1].wall_ns, name, f"gossipsa: {event} (last of {len(reports)})")
 
+    def takers_of(self, owner: str, since_ns: int) -> list[str]:
+        """Return the gateways that took clients of another one over since then, one for each client."""
+        return [
+            name
+            for name, node in self.nodes.items()
+            for report in node.reports()
+            if (report.event, report.gateway) == ("client-moved", owner) and report.wall_ns >= since_ns
+        ]
+
     def detection_s(self, dead: str, fault_ns: int) -> float | None:
         """Return when the first daemon reported the gateway failed, in seconds after the fault."""
         times = [

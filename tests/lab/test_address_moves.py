@@ -28,6 +28,33 @@ class TestTrap:
         assert min(findings["silences_s"].values()) > _HARM_S
 
 
+class TestPartition:
+    """A living gateway is out of the others' sight, so that two have its address: twice."""
+
+    @pytest.fixture(scope="class")
+    def findings(self, run_scenario: RunScenario) -> Findings:
+        return run_scenario("address_partition", timeout_s=_TIMEOUT_S)
+
+    def test_clients_whose_packets_go_to_the_new_gateway_are_carried(self, findings: Findings) -> None:
+        assert max(findings["silences_s"].values()) < _SILENCE_S
+
+    def test_clients_whose_packets_went_back_go_on_once_all_see_each_other(self, findings: Findings) -> None:
+        """The old gateway gives the address up, and the taker tells the router once more."""
+        assert findings["served_after_going_back"] == sorted(findings["clients"])
+        assert max(findings["silences_after_going_back_s"].values()) < _SILENCE_S
+
+    def test_clients_whose_packets_go_to_the_old_gateway_stay_there(self, findings: Findings) -> None:
+        """The other one asks them nothing under their keys: the old one would give them up for the answer."""
+        assert max(findings["silences_of_stayers_s"].values()) < _SILENCE_S / 2
+
+    def test_one_gateway_serves_them_when_all_see_each_other_again(self, findings: Findings) -> None:
+        clients = sorted(findings["clients"])
+        assert findings["rekeyed_children"] == findings["rekeyed_ike"] == clients
+        assert max(map(max, findings["pings_lost_afterwards"].values())) == 0
+        assert findings["new_connections"] == 0
+        assert findings["repeated_sequence_numbers"] == []
+
+
 class TestThereAndBack:
     """Its gateway dies, comes back with the address on its interface, and gets it again by plan."""
 

@@ -165,11 +165,8 @@ def _watch(
 
 
 def _wait_until_taken(lab: Laboratory, since_ns: int) -> None:
-    def count() -> int:
-        return sum(
-            (report.event, report.gateway) == ("client-moved", "a") and report.wall_ns >= since_ns
-            for node in lab.nodes.values()
-            for report in node.reports()
-        )
-
-    wait_until(lambda: count() == _CLIENTS, timeout_s=_TIMEOUT_S, what="all clients to move")
+    wait_until(
+        lambda: len(lab.takers_of("a", since_ns)) == _CLIENTS,
+        timeout_s=_TIMEOUT_S,
+        what="all clients to move",
+    )
