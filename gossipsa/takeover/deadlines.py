@@ -1,4 +1,4 @@
-"""All that single clients wait for, in one heap: a client has at most one deadline of each name."""
+"""The deadlines of single clients, in one heap: a client has at most one of each name."""
 
 from __future__ import annotations
 
