@@ -380,12 +380,6 @@ class IkeWindows(Part):
     def changed(self, client: ClientId, *, now_ns: int) -> None:
         """The IKE daemon tells of a client: perhaps that it has asked it something."""
         ike_sa, window = self._find(client)
-        if ike_sa is not None and window is None and self._is_at_service_address(ike_sa):
-            # One that was never asked anything here may have obeyed whoever had its address meanwhile. One
-            # that we have heard was not found: it has only deleted its CHILD_SAs.
-            new = self._replicator.get(client)
-            if new is not None and new.whereabouts.heard_ns is None:
-                self.found(client, now_ns=now_ns)
         if ike_sa is None or window is None:
             return
         owned = self._replicator.get(client) if window.is_found else None
@@ -485,10 +479,6 @@ class IkeWindows(Part):
         window.first_asked = None
         if lost:
             self._used_message_ids.fill(client, lost, is_first_known=True, now_ns=now_ns)
-        if window.is_found and self._is_at_service_address(ike_sa):
-            # It need not speak first: from a service address nothing is sent before it was heard there.
-            window.made_up_ns = None
-            self._used_message_ids.leap(client, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Tells the IKE daemon what it does not expect. Comes last in a run of the core, as we have to know
@@ -506,9 +496,6 @@ class IkeWindows(Part):
             is_repeated = window.ignored < ike_sa.message_id_responder
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
-
-    def _is_at_service_address(self, ike_sa: IkeSa) -> bool:
-        return self._told_addresses.is_service_address(ike_sa.local.address)
 
     def _is_contested(self, client: ClientId) -> bool:
         owned = self._replicator.get(client)

@@ -14,7 +14,6 @@ from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.numbers import RaisedCeilings
 from gossipsa.takeover.own_clients import OwnClients
-from gossipsa.takeover.peers import ToldAddresses
 from gossipsa.takeover.unheard_calls import FRESH_NS, PATIENCE_NS
 from tests.client_states import make_client_state
 from tests.takeover.test_conflict import CLIENT, RIVAL, SPOKE_NS, Owner
@@ -50,17 +49,3 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
     assert whereabouts.heard_ns is None
     own.changed(client, state, now_ns=SPOKE_NS)
     assert (whereabouts.heard_ns == SPOKE_NS) == is_heard
-
-
-@pytest.mark.parametrize("had_child_sas", [False, True])
-def test_only_a_found_client_of_a_service_address_is_asked_anew(monkeypatch, had_child_sas: bool) -> None:
-    """One that connected here, and has deleted its last CHILD_SA, notices nothing of gossipsa."""
-    monkeypatch.setattr(ToldAddresses, "is_service_address", lambda *_: True)
-    owner = Owner()
-    client = CLIENT if had_child_sas else ClientId(bytes([2]) * 16)
-    bare = msgspec.structs.replace(make_client_state(Random(2), message_id_initiator=0), children=())
-    if not had_child_sas:
-        owner.replicator.create(client, bare)
-    owner.replicator.change(client, bare.with_message_ids(initiator=1, responder=2))
-    owner.ike_windows.changed(client, now_ns=SPOKE_NS)
-    assert (owner.deadlines.next_deadline_ns() is None) == had_child_sas
