@@ -72,6 +72,8 @@ class Behind(msgspec.Struct, eq=False):
     was_called: bool
     """False if nobody can have called it away."""
     sendings: int = 0
+    told_ns: int = 0
+    """By then our IKE daemon has heard which message IDs are used: nothing is sent before."""
 
 
 class UsedMessageIds(Part):
@@ -146,12 +148,10 @@ class UsedMessageIds(Part):
             was_called: False if nobody can have called it away.
             is_told: False if our IKE daemon is yet to hear which message IDs are used.
         """
-        self._behind[client] = Behind(client, redirect, taker, was_called)
+        told_ns = 0 if is_told else now_ns + _TELLING_NS
+        self._behind[client] = Behind(client, redirect, taker, was_called, told_ns=told_ns)
         self._note(client, redirect)
-        if is_told:
-            self._send(client, now_ns)
-        else:
-            self._deadlines.set(Due.UNTAKEN, client, now_ns + _TELLING_NS)
+        self._send(client, now_ns)
 
     def recover(self, client: ClientId, *, now_ns: int) -> None:
         """A client was found again after a start of ours: goes on with what its record says."""
@@ -277,6 +277,9 @@ class UsedMessageIds(Part):
 
     def _send(self, client: ClientId, now_ns: int) -> None:
         behind = self._behind[client]
+        if now_ns < behind.told_ns:
+            self._deadlines.set(Due.UNTAKEN, client, behind.told_ns)
+            return
         redirect = behind.redirect
         owned = self._replicator.get(client)
         if owned is not None:
