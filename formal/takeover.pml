@@ -36,9 +36,10 @@
 #endif
 #define NOBODY 3
 
-/* The steps of gossipsa/takeover/states.py. A gateway rests in four of them: over, queued, redirecting and ours. The
- * others it passes through, or around, since nothing that the promises speak of can happen there. */
-mtype = { over, waiting, claiming, queued, installing, redirecting, activating, yielded, removing, held, ours };
+/* The states of gossipsa/takeover/states.py. A gateway rests in four of them: kept, queued, redirecting and ours. The
+ * others it passes through, or around, since nothing that the promises speak of can happen there. A planned move is a
+ * takeover from an owner that lives, and that happens here at any time: its consent changes no number (rule R9). */
+mtype = { kept, waiting, claiming, queued, installing, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
 
 #define LANE(number) (1 << (((number) - 1) % LANES))
 
@@ -47,7 +48,7 @@ mtype = { over, waiting, claiming, queued, installing, redirecting, activating, 
 /* What a daemon remembers: gone when it dies. */
 typedef Gateway {
     mtype step;
-    byte chosen;    /* by a taker: the number at which it will begin, and its packet limit */
+    byte begins;    /* by a taker: the number at which it will begin, and its packet limit */
     byte lanes;     /* held */
     byte seen;      /* lanes that this boot was ever granted */
     byte counter;   /* of the epoch known; its owner's boot is what tells equal counters apart */
@@ -92,8 +93,8 @@ inline transmit(g, first, last) {
 }
 
 inline forget(g) {
-    gateway[g].step = over;
-    gateway[g].chosen = 0;
+    gateway[g].step = kept;
+    gateway[g].begins = 0;
     gateway[g].lanes = 0;
     gateway[g].seen = 0;
     gateway[g].counter = 0;
@@ -124,7 +125,7 @@ inline yield(g) {
     :: else
     fi;
 #endif
-    gateway[g].chosen = 0;
+    gateway[g].begins = 0;
     gateway[g].ceiling = 0;
     give_nothing(g)
 }
@@ -192,13 +193,16 @@ inline lose_copy(s) {
 #define IS_FOR(s, g) (copy[s].there && copy[s].to == g && !copy[s].late)
 #endif
 
-inline receive_copy(s, g) {
+inline receive_copy(s, g, is_consented) {
     if
-    :: gateway[g].step == ours -> yield(g); gateway[g].step = over
+    :: gateway[g].step == ours && is_consented ->
+        go(g, ours, chosen); go(g, chosen, offered); go(g, offered, moving); go(g, moving, leaving);
+        yield(g); go(g, leaving, kept)
+    :: gateway[g].step == ours && !is_consented -> yield(g); go(g, ours, kept)
     :: gateway[g].step == redirecting ->
-        go(g, redirecting, removing); yield(g); go(g, removing, held); go(g, held, over)
+        go(g, redirecting, removing); yield(g); go(g, removing, held); go(g, held, kept)
     :: gateway[g].step == queued && (copy[s].counter != gateway[g].counter || copy[s].holder != gateway[g].holder) ->
-        go(g, queued, over); gateway[g].chosen = 0
+        go(g, queued, kept); gateway[g].begins = 0
     :: else
     fi;
     gateway[g].counter = copy[s].counter;
@@ -233,7 +237,7 @@ inline make_epoch(g, r, q, above) {
 /* A replica claims the client, whether its owner is dead or not. One that has no number sends nothing before the
  * client has a new key: with this one it does nothing. */
 inline claim(g) {
-    gateway[g].step = waiting;
+    go(g, kept, waiting);
     go(g, waiting, claiming);
     first_number(g, gateway[g].ceiling, n);
 #ifdef WITHOUT_NEW_KEY
@@ -243,8 +247,8 @@ inline claim(g) {
     fi;
 #endif
     if
-    :: n != 0 -> gateway[g].chosen = n; go(g, claiming, queued)
-    :: else -> go(g, claiming, over)
+    :: n != 0 -> gateway[g].begins = n; go(g, claiming, queued)
+    :: else -> go(g, claiming, kept)
     fi
 }
 
@@ -258,7 +262,7 @@ inline claim(g) {
         first_number(G, gateway[G].ceiling, m); \
         if :: m != 0 -> gateway[G].ceiling = m; transmit(G, m, m) :: else fi; \
         n = 0; m = 0 } \
-    :: d_step { gateway[G].step == over && gateway[G].holder != NOBODY && gateway[G].counter < EPOCHS -> \
+    :: d_step { gateway[G].step == kept && gateway[G].holder != NOBODY && gateway[G].counter < EPOCHS -> \
         claim(G); n = 0 } \
     /* Installed and fenced, outbound blocked; then the client is told. */ \
     :: d_step { gateway[G].step == queued -> \
@@ -270,29 +274,34 @@ inline claim(g) {
     :: d_step { gateway[G].step == redirecting -> \
         go(G, redirecting, activating); \
         go(G, activating, ours); \
-        gateway[G].ceiling = gateway[G].chosen; \
-        gateway[G].chosen = 0; \
+        gateway[G].ceiling = gateway[G].begins; \
+        gateway[G].begins = 0; \
         transmit(G, gateway[G].ceiling, TAKERS_LIMIT(G)); n = 0 } \
     /* No answer: what was installed is removed; its numbers were not used, and serve for the next try. */ \
     :: d_step { gateway[G].step == redirecting -> \
-        go(G, redirecting, removing); gateway[G].chosen = 0; go(G, removing, held); go(G, held, over) } \
-    /* An owner that hears its client asserts itself above an epoch that it heard of. */ \
-    :: d_step { gateway[G].step == ours && HIGHER(G, R) -> make_epoch(G, R, Q, gateway[R].counter) } \
-    :: d_step { gateway[G].step == ours && HIGHER(G, Q) -> make_epoch(G, R, Q, gateway[Q].counter) } \
+        go(G, redirecting, removing); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept) } \
+    /* An owner that hears its client, or whose call back it answers, asserts itself above an epoch that it heard of. */ \
+    :: d_step { gateway[G].step == ours && HIGHER(G, R) -> \
+        go(G, ours, recalling); make_epoch(G, R, Q, gateway[R].counter); go(G, recalling, ours) } \
+    :: d_step { gateway[G].step == ours && HIGHER(G, Q) -> \
+        go(G, ours, recalling); make_epoch(G, R, Q, gateway[Q].counter); go(G, recalling, ours) } \
     /* The daemon dies, alone or with its host, and starts again (rule R0). */ \
     :: d_step { crashes < CRASHES -> crashes++; forget(G) }
 
 /* The network delivers what is in slot S, and may do so again; or it is lost. */
 #define NETWORK(S) \
-    :: d_step { IS_FOR(S, 0) && NEWER(S, 0) -> receive_copy(S, 0); n = 0 } \
-    :: d_step { IS_FOR(S, 1) && NEWER(S, 1) -> receive_copy(S, 1); n = 0 } \
-    :: d_step { IS_FOR(S, 2) && NEWER(S, 2) -> receive_copy(S, 2); n = 0 } \
+    :: d_step { IS_FOR(S, 0) && NEWER(S, 0) -> receive_copy(S, 0, false); n = 0 } \
+    :: d_step { IS_FOR(S, 0) && NEWER(S, 0) && gateway[0].step == ours -> receive_copy(S, 0, true); n = 0 } \
+    :: d_step { IS_FOR(S, 1) && NEWER(S, 1) -> receive_copy(S, 1, false); n = 0 } \
+    :: d_step { IS_FOR(S, 1) && NEWER(S, 1) && gateway[1].step == ours -> receive_copy(S, 1, true); n = 0 } \
+    :: d_step { IS_FOR(S, 2) && NEWER(S, 2) -> receive_copy(S, 2, false); n = 0 } \
+    :: d_step { IS_FOR(S, 2) && NEWER(S, 2) && gateway[2].step == ours -> receive_copy(S, 2, true); n = 0 } \
     :: d_step { copy[S].there -> lose_copy(S) }
 
 #define HIGHER(g, r) (gateway[r].counter > gateway[g].counter && gateway[r].counter < EPOCHS)
 
 #ifdef WITHOUT_BLOCK
-#define BEFORE_THE_ANSWER(g) transmit(g, gateway[g].chosen, gateway[g].chosen)
+#define BEFORE_THE_ANSWER(g) transmit(g, gateway[g].begins, gateway[g].begins)
 #else
 #define BEFORE_THE_ANSWER(g) skip
 #endif

@@ -24,7 +24,7 @@ from gossipsa.key_files import (
     trust_list_text,
 )
 from gossipsa.mesh.introductions import REMEMBERED_MAX
-from gossipsa.takeover.unheard_calls import CALLED_OWNERS_MAX
+from gossipsa.moves.called_owners import CALLED_OWNERS_MAX
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import Identity
 from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format, saved_text

@@ -2,7 +2,8 @@
 
 A schedule is a seed and times, and any change of the core can move its moment away. So it names what it is
 kept for: a piece of text that is in one line of the core, such as `client-astray` or
-`handover.left_by(sender)`. The line of a condition stands for what the condition guards.
+`handover.left_by(sender)`. The line of a condition stands for what the condition guards. Or it names an
+entry of the table of states, such as `recalling + disowned`.
 
 A line can be left out, too: a rule that no schedule misses may be superfluous.
 """
@@ -20,11 +21,18 @@ from pathlib import Path
 from types import CodeType, FunctionType
 
 import gossipsa
+from gossipsa.takeover.case import Case
+from gossipsa.takeover.cases import Cases
+from gossipsa.takeover.states import TRANSITIONS, Event
+from sim.mutations.mutation import patched
 
 _ROOT = Path(gossipsa.__file__).parent
 _FOLDERS = (
     "core",
     "takeover",
+    "calls",
+    "message_ids",
+    "moves",
     "restart",
     "leases",
     "movability",
@@ -35,6 +43,9 @@ _FOLDERS = (
     "mesh",
 )
 _NOTE = "_reached_by_a_run"
+_ENTRIES = {
+    f"{state.value} + {event.value}": (state, event) for state, row in TRANSITIONS.items() for event in row
+}
 
 
 class MarkError(Exception):
@@ -83,17 +94,29 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
     """
     reached: set[str] = set()
     by_path: dict[Path, dict[int, str]] = {}
+    entries = {}
     for mark in (*marks, *(() if without is None else (without,))):
+        if mark in _ENTRIES and mark != without:
+            entries[_ENTRIES[mark]] = mark
+            continue
         line = _find(mark)
         by_path.setdefault(line.path, {})[line.number] = mark
     changed: list[tuple[FunctionType, CodeType]] = []
+    step = Cases._step
+
+    def noting_step(cases: Cases, case: Case, event: Event) -> bool:
+        if (case.state, event) in entries:
+            reached.add(entries[case.state, event])
+        return step(cases, case, event)
+
     try:
         for path, marks_of_path in by_path.items():
             for function, code in _changed_functions(path, marks_of_path, without):
                 changed.append((function, function.__code__))
                 function.__globals__[_NOTE] = reached.add
                 function.__code__ = code
-        yield reached
+        with patched(Cases, "_step", noting_step):
+            yield reached
     finally:
         for function, code in reversed(changed):
             function.__code__ = code

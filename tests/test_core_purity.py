@@ -24,11 +24,12 @@ FORBIDDEN = {
     "time",
     "trio",
 }
-_BELOW_TAKEOVER = {"doors", "replication", "wire", "ikev2", "ipsec"}
-_ON_TAKEOVER = ("restart", "leases", "movability")
-PACKAGES = ("swim", "takeover", "addresses", *_ON_TAKEOVER, *sorted(_BELOW_TAKEOVER))
+_BELOW_TAKEOVER = {"calls", "doors", "replication", "wire", "ikev2", "ipsec"}
+_ON_TAKEOVER = ("message_ids", "leases", "movability")
+_ON_MESSAGE_IDS = ("moves", "restart")
+PACKAGES = ("swim", "takeover", "addresses", *_ON_MESSAGE_IDS, *_ON_TAKEOVER, *sorted(_BELOW_TAKEOVER))
 CORE = sorted(path for package in (*PACKAGES, "core", "mesh") for path in (ROOT / package).glob("*.py"))
-SHARED = {"effects", "inputs", "outbox", "settings", "timers"}
+SHARED = {"effects", "inputs", "outbox", "peers", "settings", "timers"}
 """Of core/: what its parts are given, and give. All else there is made of the parts."""
 MAY_IMPORT = {
     "ipsec": {"ipsec"},
@@ -37,8 +38,10 @@ MAY_IMPORT = {
     "swim": {"swim"},
     "replication": {"replication", "wire", "ipsec"},
     "doors": {"doors", "replication", "wire", "ikev2", "ipsec"},
+    "calls": {"calls", "replication", "ikev2", "ipsec"},
     "takeover": {"takeover", *_BELOW_TAKEOVER},
     **{package: {package, "takeover", *_BELOW_TAKEOVER} for package in _ON_TAKEOVER},
+    **{package: {package, "message_ids", "takeover", *_BELOW_TAKEOVER} for package in _ON_MESSAGE_IDS},
     "addresses": {"addresses", "restart", "takeover", "replication", "wire", "ikev2", "ipsec"},
 }
 

@@ -8,9 +8,9 @@ from gossipsa.addresses.known import KnownAddresses
 from gossipsa.addresses.served_clients import ServedClients
 from gossipsa.addresses.takers import Takers
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.identifiers import Holder
-from gossipsa.takeover.peers import Peers
 
 
 class Shared(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
+from gossipsa.core.peers import Peers
 from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
 from gossipsa.replication.messages import RecordVersion
 from gossipsa.replication.owned_record import OwnedRecord
-from gossipsa.takeover.peers import Peers
 
 _COUNT_NS = 2_000_000_000
 """Whoever watches the status asks more often than that."""

@@ -51,11 +51,11 @@ from gossipsa.core.inputs import (
     AddressTaken,
 )
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
 from gossipsa.restart.unused_routes import SETTLING_NS
-from gossipsa.takeover.peers import Peers
 
 _MS = 1_000_000
 _S = 1_000 * _MS

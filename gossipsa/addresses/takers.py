@@ -12,10 +12,10 @@ from collections.abc import Iterable
 from ipaddress import ip_network
 
 from gossipsa.addresses.messages import TAKERS_MAX, AddressNetwork, TellAddresses
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import ReplicationSettings
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 from gossipsa.replication.distance import Distances
-from gossipsa.takeover.peers import Peers
 
 
 class Takers:

@@ -13,9 +13,12 @@ from random import Random
 
 from gossipsa.addresses import messages as addresses
 from gossipsa.addresses.service_addresses import ServiceAddresses
+from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.core import inputs
 from gossipsa.core.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
+from gossipsa.core.joint_rules import JointRules
 from gossipsa.core.outbox import Outbox, StateMessage
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Backlog, earliest
 from gossipsa.doors.open_doors import Knocked, OpenDoors
@@ -26,8 +29,15 @@ from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.leases.address_book import AddressBook
 from gossipsa.leases.kept_addresses import KeptAddresses
+from gossipsa.message_ids.used import UsedMessageIds
+from gossipsa.message_ids.windows import IkeWindows
 from gossipsa.movability.fitness import Fitness
 from gossipsa.movability.news import Movability
+from gossipsa.moves.called_owners import CalledOwners
+from gossipsa.moves.calls_back import CallsBack
+from gossipsa.moves.handovers import Handovers
+from gossipsa.moves.planned_moves import MoveClient, PlannedMoves
+from gossipsa.moves.stray_clients import StrayClients
 from gossipsa.replication import messages as replication
 from gossipsa.replication.audit import Audited, Auditor
 from gossipsa.replication.audits import Audits
@@ -37,24 +47,22 @@ from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
 from gossipsa.restart.adoption import Adoption, clients_named_in
+from gossipsa.restart.returns import Returns
 from gossipsa.restart.unused_routes import UnusedRoutes
 from gossipsa.takeover import messages as takeover
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.cases import Cases
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.dead_gateways import LeftGateways
-from gossipsa.takeover.deadlines import Deadlines
-from gossipsa.takeover.handover import Handovers
-from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
+from gossipsa.takeover.installing import Removals
 from gossipsa.takeover.kept_records import KeptRecords
-from gossipsa.takeover.news import Announcer
+from gossipsa.takeover.notices import Notices
 from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.takeover.own_clients import OwnClients
 from gossipsa.takeover.part import Shared
-from gossipsa.takeover.peers import Peers, ToldAddresses
-from gossipsa.takeover.planned_moves import MoveClient, PlannedMoves
 from gossipsa.takeover.states import State
-from gossipsa.takeover.unheard_calls import CalledOwners, StrayClients
 from gossipsa.tickets import messages as tickets
 from gossipsa.tickets.awaited_keys import AwaitedKeys
 from gossipsa.tickets.given_keys import GivenKeys
@@ -95,7 +103,7 @@ class Clients:
         self._is_draining = False
         self._has_ike_daemon = True
         self._backlog = Backlog()
-        self._deadlines = Deadlines()
+        self._cases = Cases(replicator)
         self._audits = Audits(
             auditor=Auditor(
                 replicator=replicator,
@@ -116,11 +124,12 @@ class Clients:
             me=me,
             settings=settings,
             peers=peers,
+            cases=self._cases,
             replicator=replicator,
             store=store,
             ledger=ledger,
             told_addresses=told_addresses,
-            deadlines=self._deadlines,
+            notices=Notices(peers=peers, outbox=outbox),
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -128,15 +137,55 @@ class Clients:
         self._open_doors = OpenDoors(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )
-        self._used_message_ids = UsedMessageIds(shared)
+        self._announcer = Announcer(shared)
         standing_by = StandingBy()
         self._coordinator = Coordinator(
             shared,
-            called_owners=self._called_owners,
+            announcer=self._announcer,
+            calls_client_of=self._called_owners.add,
             open_doors=self._open_doors,
-            used_message_ids=self._used_message_ids,
             awaits_clients_of=standing_by.has_any_of,
         )
+        takeovers = self._takeovers = self._coordinator.takeovers
+        self._left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
+        self._rekeys = PacedRekeys(shared)
+        self._ceilings = RaisedCeilings(shared)
+        removals = self._removals = Removals(shared)
+        conflicts = Conflicts(shared, announcer=self._announcer, rekeys=self._rekeys, removals=removals)
+        connections = self._connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
+        self._addresses = AddressBook(shared)
+        self._kept_addresses = KeptAddresses(outbox)
+        self._own_clients = OwnClients(
+            shared,
+            coordinator=self._coordinator,
+            conflicts=conflicts,
+            connections=connections,
+            leased=self._addresses.check,
+            backlog=self._backlog,
+        )
+        self._kept_records = KeptRecords(
+            shared,
+            takeovers=takeovers,
+            announcer=self._announcer,
+            conflicts=conflicts,
+            removals=removals,
+            connections=connections,
+        )
+
+        used = self._used_message_ids = UsedMessageIds(shared)
+        self._ike_windows = IkeWindows(shared, used_message_ids=used)
+
+        self._calls_back = CallsBack(
+            shared, conflicts=conflicts, used_message_ids=used, ceilings=self._ceilings
+        )
+        self._handovers = Handovers(
+            shared, conflicts=conflicts, removals=removals, used_message_ids=used, calls_back=self._calls_back
+        )
+        self._planned_moves = PlannedMoves(shared, handovers=self._handovers)
+        self._stray_clients = StrayClients(
+            shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
+        )
+
         self._tickets = Tickets(
             me=me,
             keyring=keyring,
@@ -144,74 +193,48 @@ class Clients:
             given_keys=given_keys,
             standing_by=standing_by,
             store=store,
+            cases=self._cases,
             replicator=replicator,
             coordinator=self._coordinator,
             outbox=outbox,
             entropy=entropy,
         )
-        self._left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
-        self._announcer = Announcer(shared)
-        self._rekeys = PacedRekeys(shared)
-        self._conflicts = Conflicts(
-            shared, coordinator=self._coordinator, announcer=self._announcer, rekeys=self._rekeys
-        )
-        self._ike_windows = IkeWindows(shared, used_message_ids=self._used_message_ids)
-        self._ceilings = RaisedCeilings(shared)
-        self._handovers = Handovers(
-            shared,
-            conflicts=self._conflicts,
-            used_message_ids=self._used_message_ids,
-            go_above=self._ceilings.go_above_target,
-        )
-        self._planned_moves = PlannedMoves(shared, handovers=self._handovers)
-        self._addresses = AddressBook(shared)
-        self._kept_addresses = KeptAddresses(outbox)
-        self._connections = Connections(
-            shared, coordinator=self._coordinator, conflicts=self._conflicts, handovers=self._handovers
-        )
         self._awaited_keys = AwaitedKeys(shared)
         self._newcomers = Newcomers(
             shared,
-            coordinator=self._coordinator,
+            takeovers=takeovers,
             announcer=self._announcer,
-            conflicts=self._conflicts,
-            connections=self._connections,
-            handovers=self._handovers,
+            conflicts=conflicts,
+            connections=connections,
+            calls_back=self._calls_back,
         )
-        self._stray_clients = StrayClients(
-            shared,
-            is_being_taken=self._is_being_taken,
-            claim_if_served=self._connections.claim_if_served,
-        )
-        self._own_clients = OwnClients(
-            shared,
-            coordinator=self._coordinator,
-            conflicts=self._conflicts,
-            connections=self._connections,
-            leased=self._addresses.check,
-            backlog=self._backlog,
-        )
-        self._kept_records = KeptRecords(
-            shared,
-            coordinator=self._coordinator,
-            announcer=self._announcer,
-            conflicts=self._conflicts,
-            handovers=self._handovers,
-            connections=self._connections,
-        )
+
         self.fitness = Fitness(shared)
         self._movability = Movability(shared)
+
         self._unused_routes = UnusedRoutes(outbox)
+        self._returns = Returns(shared)
         self._adoption = Adoption(
             shared,
             keyring=keyring,
             coordinator=self._coordinator,
-            conflicts=self._conflicts,
+            removals=removals,
             announcer=self._announcer,
             own_clients=self._own_clients,
-            connections=self._connections,
-            used_message_ids=self._used_message_ids,
+            connections=connections,
+            used_message_ids=used,
             rekeys=self._rekeys,
+        )
+        self._rules = JointRules(
+            shared,
+            adoption=self._adoption,
+            announcer=self._announcer,
+            calls_back=self._calls_back,
+            ceilings=self._ceilings,
+            connections=connections,
+            newcomers=self._newcomers,
+            rekeys=self._rekeys,
+            returns=self._returns,
         )
 
     def __len__(self) -> int:
@@ -277,8 +300,10 @@ class Clients:
                 self._own_clients.changed(client, state, now_ns=now_ns)
                 if is_new:
                     self._newcomers.connected(client, now_ns=now_ns)
-                    self._ike_windows.found(client, now_ns=now_ns)
-                self._ike_windows.changed(client, now_ns=now_ns)
+                if (ours := self._cases.ours(client)) is not None:
+                    if is_new:
+                        self._ike_windows.found(ours, now_ns=now_ns)
+                    self._ike_windows.changed(ours, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
                 self._own_clients.deleted(client)
             case inputs.CountersRead(counters=counters):
@@ -306,10 +331,10 @@ class Clients:
                 self._coordinator.installed(client, epoch, now_ns=now_ns)
             case inputs.ClientActivated(client=client, epoch=epoch):
                 self._coordinator.activated(client, epoch, now_ns=now_ns)
-                self._handovers.activated(client, now_ns=now_ns)
+                self._calls_back.activated(client, now_ns=now_ns)
                 self._has_from_record(client, now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
-                self._conflicts.removed(client, counters)
+                self._removals.removed(client, counters)
                 self._coordinator.removed(client, epoch, counters, now_ns=now_ns)
             case inputs.ClientRestored(client=client):
                 self._outbox.report("client-restored", client=client)
@@ -321,12 +346,11 @@ class Clients:
                 if self._has_ike_daemon:
                     # While there is none, that says it of all clients.
                     self._outbox.report("client-failed", client=client, detail=reason)
-                self._conflicts.removed(client, ())
+                self._removals.removed(client, ())
                 if event.counters:
                     self._store.received_here(client, event.counters)
-                self._handovers.activated(client, now_ns=now_ns)
-                is_missing = self._coordinator.is_missing(client, epoch)
-                self._coordinator.failed(client, epoch, reason, now_ns=now_ns)
+                self._calls_back.activated(client, now_ns=now_ns)
+                is_missing = self._coordinator.failed(client, epoch, reason, now_ns=now_ns)
                 if is_missing:
                     # It has come, and nothing here serves it: a replica can. What was begun here is removed,
                     # now that the takeover is over.
@@ -338,7 +362,7 @@ class Clients:
                 self._unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStarted(resumed=resumed):
                 self._has_ike_daemon = True
-                self._coordinator.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
+                self._takeovers.ike_daemon_is(there=True, now_ns=now_ns)
                 self.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
                 self._kept_addresses.ike_daemon_started(
                     address
@@ -350,7 +374,7 @@ class Clients:
                 self._unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped():
                 self._has_ike_daemon = False
-                self._coordinator.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
+                self._takeovers.ike_daemon_is(there=False, now_ns=now_ns)
                 self.service_addresses.ike_daemon_is(there=False)
                 self._outbox.report("ike-daemon-stopped")
             case inputs.ClientsChecked():
@@ -376,8 +400,8 @@ class Clients:
             case replication.AmendRecords():
                 self._kept_records.hear_amendments(sender, message)
             case replication.AcknowledgeRecords():
-                self._adoption.release_lost(self._replicator.hear_acknowledgement(sender, message))
-                self._ceilings.check(now_ns=now_ns)
+                for client in self._replicator.hear_acknowledgement(sender, message):
+                    self._cases.note_copied(client)
             case replication.AcknowledgeDrops(versions=versions):
                 self._replicator.hear_drops_acknowledged(sender.gateway, versions)
             case replication.UpdateCounters():
@@ -401,13 +425,13 @@ class Clients:
                 self._audits.hear(sender, message)
             case takeover.Claim():
                 self._own_clients.hear_claim(sender, message, now_ns=now_ns)
-                self._coordinator.hear_claim(sender, message, now_ns=now_ns)
+                self._coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
             case takeover.AnswerClaims():
-                self._coordinator.hear_answers(sender, message, now_ns=now_ns)
+                self._coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
             case takeover.EndClaims():
-                self._coordinator.hear_end(sender, message, now_ns=now_ns)
+                self._coordinator.claims.hear_end(sender, message, now_ns=now_ns)
             case takeover.OfferClients():
-                self._kept_records.hear_offers(sender, message, willing=not self._is_draining, now_ns=now_ns)
+                self._coordinator.hear_offers(sender, message, willing=not self._is_draining, now_ns=now_ns)
             case takeover.AnswerOffers():
                 self._handovers.hear_answers(sender, self._adoption.by_present_ids(message), now_ns=now_ns)
             case takeover.TellOfCalls():
@@ -421,7 +445,7 @@ class Clients:
             case takeover.AcknowledgeOwnership():
                 self._announcer.hear_acknowledgement(sender.gateway, message)
             case replication.RecallRecords(shard=shard):
-                self._kept_records.hear_recall(sender, shard)
+                self._returns.hear_recall(sender, shard)
             case replication.ReturnRecords():
                 self._adoption.hear_return(sender, message, now_ns=now_ns)
             case replication.ReleaseRecords(versions=versions):
@@ -453,7 +477,7 @@ class Clients:
         """
         self._adoption.gateway_joined(name, live=live)
         self._newcomers.gateway_joined(name)
-        self._kept_records.gateway_started(name, live=live)
+        self._returns.gateway_started(name, live=live)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self.service_addresses.gateway_alive(name, now_ns=now_ns)
@@ -500,10 +524,11 @@ class Clients:
         self._newcomers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._coordinator.gateway_restarted(name, now_ns=now_ns)
         self._called_owners.gateway_restarted(name, now_ns=now_ns)
-        self._handovers.gateway_restarted(Holder(name, boot), now_ns=now_ns)
+        self._handovers.gateway_lost(name, now_ns=now_ns)
+        self._calls_back.gateway_restarted(Holder(name, boot), now_ns=now_ns)
         self._planned_moves.gateway_alive(name, now_ns=now_ns)
         self._addresses.gateway_restarted(name)
-        self._kept_records.gateway_started(name, live=live)
+        self._returns.gateway_started(name, live=live)
 
     def leave(self, *, now_ns: int) -> None:
         """We are about to leave the mesh."""
@@ -523,18 +548,17 @@ class Clients:
         self._backlog.go_on()
         self._adoption.tick(now_ns=now_ns)
         self._replicator.tick()
-        self._deadlines.tick(now_ns=now_ns)
+        self._cases.deadlines.tick(now_ns=now_ns)
         self._coordinator.tick(now_ns=now_ns)
         self._left_gateways.tick(now_ns=now_ns)
         if not self._coordinator.is_busy(now_ns=now_ns):
             # Clients in silence go before clients that are served.
             self._rekeys.tick(now_ns=now_ns)
         self._connections.tick(now_ns=now_ns)
-        self._handovers.tick(now_ns=now_ns)
+        self._calls_back.tick(now_ns=now_ns)
         if self._adoption.has_settled:
             self._planned_moves.tick(now_ns=now_ns)
             self._unused_routes.tick(now_ns=now_ns)
-        self._ceilings.check(now_ns=now_ns)
         self._audits.tick(now_ns=now_ns)
         self._tickets.tick(now_ns=now_ns)
         self._newcomers.tick(now_ns=now_ns)
@@ -556,72 +580,62 @@ class Clients:
         # Clients of an earlier boot are found again.
         self._adoption.finish(has_joined=has_joined, now_ns=now_ns)
         for caller, client in self._adoption.take_called():
-            self._handovers.left_to_us(client, caller, now_ns=now_ns)
+            self._calls_back.left_to_us(client, caller, now_ns=now_ns)
         # Whoever may be elsewhere is asked; whoever waits for a slot, or for an address, gets it.
-        self._connections.finish(now_ns=now_ns)
+        self._rules.before_slots(now_ns=now_ns)
         self._handovers.finish(now_ns=now_ns)
         for spis in self.service_addresses.paths.take_callable():
-            self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
-            if (own := self._replicator.index.with_ike_sa(spis)) is not None:
-                self._handovers.call_now(own, now_ns=now_ns)
-                self._used_message_ids.call_now(own, now_ns=now_ns)
+            self._takeovers.call_now(spis, now_ns=now_ns)
+            if (ours := self._cases.ours(self._replicator.index.with_ike_sa(spis))) is not None:
+                self._calls_back.call_now(ours, now_ns=now_ns)
+                self._used_message_ids.send(ours, now_ns)
         for address in self.service_addresses.take_came():
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)
             self._leave_clients_of(address)
         for address, rival in self.service_addresses.take_regained().items():
-            call_back = partial(self._handovers.left_to_us, by=rival, now_ns=now_ns)
+            call_back = partial(self._calls_back.left_to_us, by=rival, now_ns=now_ns)
             self._backlog.begin(call_back, self._clients_at(address))
         for address, replicas in self._adoption.take_released_at().items():
             self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
         self._coordinator.finish(now_ns=now_ns)
-        self._connections.keep_own(now_ns=now_ns)
         # Whoever has to know of new owners, records and keys hears of them.
-        for client in self._coordinator.take_moved():
-            self._kept_records.taken_over(client)
-            self._handovers.taken_over(client)
-        for client in self._replicator.take_succeeded():
-            self._announcer.tell_former(client)
-            self._newcomers.came(client)
-            self._follow_address(client)
+        self._rules.before_copies(now_ns=now_ns)
         is_taking_over = self._coordinator.is_busy(now_ns=now_ns)
         for to, message in self._replicator.flush(is_taking_over=is_taking_over, now_ns=now_ns):
             self._outbox.send(to, message)
-        for client in self._replicator.take_short_of_lanes():
-            owned = self._replicator.get(client)
-            if owned is not None and owned.whereabouts.contest is None:
-                self._rekeys.schedule(client, now_ns=now_ns)
+        self._rules.after_copies(now_ns=now_ns)
         # Clients in silence go before the question who could be taken over one day.
         if not is_taking_over:
             self.fitness.finish(now_ns=now_ns)
         for client in self.fitness.take_able():
-            self._coordinator.takeovers.became_fit(client, now_ns=now_ns)
+            self._takeovers.try_again(client, now_ns=now_ns)
         self._movability.finish(now_ns=now_ns)
         self._announcer.flush(now_ns=now_ns)
         # What the IKE daemon is about to ask, or to get, decides what it can be told.
         for effect in self._outbox.effects:
             if isinstance(effect, RekeyChild | RekeyIkeSa | RekeyUnknownChildren):
-                self._ike_windows.asks(effect.client, now_ns=now_ns)
-            elif isinstance(effect, RestoreClient):
-                self._ike_windows.restoring(effect.client, effect.state)
+                if (ours := self._cases.ours(effect.client)) is not None:
+                    self._ike_windows.asks(ours, now_ns=now_ns)
+            elif isinstance(effect, RestoreClient) and (ours := self._cases.ours(effect.client)) is not None:
+                self._ike_windows.restoring(ours, effect.state.ike_sa)
         self._ike_windows.finish(now_ns=now_ns)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         if self._backlog:
             return now_ns
         due_ns = earliest(
-            self._deadlines.next_deadline_ns(),
+            self._cases.deadlines.next_deadline_ns(),
             self.service_addresses.next_deadline_ns(),
             self._coordinator.next_deadline_ns(now_ns=now_ns),
             self._left_gateways.next_deadline_ns(now_ns=now_ns),
             self._replicator.next_deadline_ns(),
             self._audits.next_deadline_ns(),
             self._announcer.next_deadline_ns(),
-            self._handovers.next_deadline_ns(),
+            self._calls_back.next_deadline_ns(now_ns=now_ns),
             self._adoption.next_deadline_ns(now_ns=now_ns),
-            self._ceilings.next_deadline_ns(),
             self._movability.next_deadline_ns(),
             self._tickets.next_deadline_ns(now_ns=now_ns),
             self._newcomers.next_deadline_ns(),
@@ -643,21 +657,15 @@ class Clients:
     def _knocked(self, event: Knocked, now_ns: int) -> None:
         client = self._open_doors.hear(event, now_ns=now_ns)
         if client is not None:
-            self._coordinator.takeovers.door_opened(client, event.source, now_ns=now_ns)
+            self._takeovers.door_opened(client, event.source, now_ns=now_ns)
 
     def _has_from_record(self, client: ClientId, now_ns: int) -> None:
         """Our IKE daemon has a client by what its record says, and not by exchanges of its own."""
-        self._ike_windows.has(client)
-        self._rekeys.replace_keys(client, now_ns=now_ns)
-        self._awaited_keys.asked(client, now_ns=now_ns)
-
-    def _follow_address(self, client: ClientId) -> None:
-        """A client of a service address is served where that is, however we came to own it."""
-        owned = self._replicator.get(client)
-        if owned is not None and self.service_addresses.places.is_served_elsewhere(
-            owned.record.state.ike_sa.local.address
-        ):
-            self._adoption.lost(client, owned.record.epoch)
+        case = self._cases.ours(client)
+        if case is not None:
+            self._ike_windows.has(case)
+            self._rekeys.replace_keys(case, now_ns=now_ns)
+            self._awaited_keys.asked(case, now_ns=now_ns)
 
     def _leave_clients_of(self, address: IpAddress) -> None:
         """They speak to another gateway since a moment, which takes them from their copies."""
@@ -685,15 +693,17 @@ class Clients:
         except IkeMessageError:
             return
         self.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
-        self._coordinator.ike_received(header, data, source, now_ns=now_ns)
-        client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
-        if client is not None:
-            late = self._used_message_ids.ike_received(client, header, data, now_ns=now_ns)
+        for answered in self._coordinator.ike_received(header, data, source, now_ns=now_ns):
+            assert answered.attempt.redirect is not None
+            self._used_message_ids.catch_up(answered, answered.attempt.redirect, now_ns=now_ns)
+        case = self._cases.ours(self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
+        if case is not None:
+            late = self._used_message_ids.ike_received(case, header, data, now_ns=now_ns)
             if late is not None:
-                self._handovers.answered_late(late, now_ns=now_ns)
-            self._handovers.ike_received(client, data, now_ns=now_ns)
-            self._ike_windows.hear_from(client, header, data, source, now_ns=now_ns)
-            self._ike_windows.hear(client, header, data, now_ns=now_ns)
+                self._calls_back.answered_late(case, late, now_ns=now_ns)
+            self._calls_back.ike_received(case, data, now_ns=now_ns)
+            self._ike_windows.hear_from(case, header, data, source, now_ns=now_ns)
+            self._ike_windows.hear(case, header, data, now_ns=now_ns)
         self._stray_clients.hear(header, data, source)
 
     def _settle_named_in(self, event: inputs.Input, now_ns: int) -> None:

@@ -25,9 +25,9 @@ from gossipsa.mesh.questions import (
     HeardFromGateway,
     SayToGateway,
 )
+from gossipsa.moves.planned_moves import MoveClient
 from gossipsa.status import ClientExplanation, GatewayStatus, Happening, Rehearsal, TakeoverAccount
 from gossipsa.swim.allowance import SenderAllowances
-from gossipsa.takeover.planned_moves import MoveClient
 from gossipsa.version import release
 
 T = TypeVar("T")

@@ -21,7 +21,7 @@ ROUND_TRIP_UNKNOWN_NS = 100_000_000
 
 
 class MeshView:
-    """Answers `takeover.peers.Peers` from a Swim, and places from identities."""
+    """Answers `core.peers.Peers` from a Swim, and places from identities."""
 
     def __init__(self, swim: Swim, keyring: Keyring) -> None:
         self._swim = swim

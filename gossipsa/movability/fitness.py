@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import islice
 
+from gossipsa.calls.redirect import local_endpoint, with_endpoints
 from gossipsa.core.effects import CheckClients
 from gossipsa.core.inputs import ClientsChecked
 from gossipsa.core.timers import earliest
@@ -22,7 +23,6 @@ from gossipsa.replication.messages import TellVerdicts, Verdict, in_parts
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.redirect import local_endpoint, with_endpoints
 
 _LOOKED_AT_AT_ONCE = 64
 """Some 5 ms of work."""

@@ -226,8 +226,7 @@ class Replicator:
         before = self._owned.get(record.client)
         if before is not None:
             # Another epoch, and the same client.
-            owned.installed, owned.whereabouts = before.installed, before.whereabouts
-            owned.ike_window = before.ike_window
+            owned.in_use = before.in_use
         self.index.replace(record.client, before.record.state if before else None, record.state)
         self._owned[record.client] = owned
         self._in_shard[shard][record.client] = None
@@ -276,10 +275,8 @@ class Replicator:
         if owned.refusals and demands_of(state) != demands_of(owned.record.state):
             self._refusals.demand_anew(owned)
             self._to_place[owned.placed_in] = None
-        if owned.installed.in_use:
-            owned.installed.in_use = {
-                spi: numbers for spi, numbers in owned.installed.in_use.items() if spi in spis
-            }
+        if owned.in_use:
+            owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
         self._bump(owned, record.with_counters(()))
         if placed_in != owned.placed_in:
             # It is seen only now that it is the peer of another connection here.
@@ -292,7 +289,7 @@ class Replicator:
     def raise_ceiling(self, client: ClientId, outbound_spi: int, numbers: NumberRange) -> None:
         """Announces that numbers up to `numbers.last` may be sent; usable once acknowledged (rule R3)."""
         owned = self._owned[client]
-        owned.installed.in_use = {**owned.installed.in_use, outbound_spi: numbers}
+        owned.in_use = {**owned.in_use, outbound_spi: numbers}
         self._bump(owned, owned.record.with_ceilings({outbound_spi: numbers.last}))
 
     def note_obeyed(self, client: ClientId, redirect: SentRequest) -> None:
@@ -789,7 +786,7 @@ class Replicator:
     def _grant(self, owned: OwnedRecord, key: KeyNumbers) -> LaneGrant:
         lanes = self._ledger.give(
             (owned.record.client, key.outbound_spi, key.creator),
-            in_use=owned.installed.in_use.get(key.outbound_spi),
+            in_use=owned.in_use.get(key.outbound_spi),
         )
         return LaneGrant(outbound_spi=key.outbound_spi, lanes=lanes)
 

@@ -133,6 +133,11 @@ class RecordStore:
         of_owner = more if known is not None and known.owner == record.owner else parts
         return self._fits(record.owner, of_owner, more)
 
+    def is_unfit(self, client: ClientId) -> bool:
+        """True for a copy with which the client could not be taken over here."""
+        kept = self.peek(client)
+        return kept is not None and bool(kept.obstacle)
+
     def activity(self, client: ClientId) -> int:
         """Higher for a client whose owner told later of something that it had sent; 0 for one not known."""
         kept = self._records.get(client)

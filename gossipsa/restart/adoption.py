@@ -21,6 +21,7 @@ from gossipsa.core.inputs import ClientsAdopted
 from gossipsa.core.outbox import StateMessage
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.message_ids.used import UsedMessageIds
 from gossipsa.replication.messages import (
     DropRecords,
     PutRecords,
@@ -34,10 +35,12 @@ from gossipsa.replication.recall import Recall
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import CREATOR_CEILING
 from gossipsa.replication.sent_request import SentRequest, obeyed_later
-from gossipsa.takeover.conflict import Conflicts
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.case import Case
+from gossipsa.takeover.cases import REMEMBERED_MAX
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.ike_window import UsedMessageIds
+from gossipsa.takeover.installing import Removals
 from gossipsa.takeover.messages import (
     AnnounceOwnership,
     AnswerOffers,
@@ -46,11 +49,10 @@ from gossipsa.takeover.messages import (
     OfferClients,
     Ownership,
 )
-from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.own_clients import OwnClients
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.unheard_calls import remember
+from gossipsa.takeover.states import INSTALLED
 from gossipsa.wire.keyring import Keyring
 
 LOOKED_AT_AT_ONCE = 4_096
@@ -68,7 +70,7 @@ class Adoption(Part):
         *,
         keyring: Keyring,
         coordinator: Coordinator,
-        conflicts: Conflicts,
+        removals: Removals,
         announcer: Announcer,
         own_clients: OwnClients,
         connections: Connections,
@@ -78,7 +80,7 @@ class Adoption(Part):
         super().__init__(shared)
         self._keyring = keyring
         self._coordinator = coordinator
-        self._conflicts = conflicts
+        self._removals = removals
         self._announcer = announcer
         self._own_clients = own_clients
         self._connections = connections
@@ -204,7 +206,7 @@ class Adoption(Part):
                 continue
             if self._is_owned(record):
                 continue
-            if is_present and not self._conflicts.is_leaving(client) and not self._has_moved_on(record):
+            if is_present and not self._cases.is_leaving(client) and not self._has_moved_on(record):
                 self._own(record, now_ns)
                 spis = (child.inbound_spi for child in record.state.children)
                 counters += [self._counters.pop(spi) for spi in spis if spi in self._counters]
@@ -226,9 +228,7 @@ class Adoption(Part):
         if not self.has_settled or not self._callers:
             return
         callers, self._callers = self._callers, {}
-        found = [
-            owned.record.client for owned in self._replicator.owned() if owned.installed.found_ns is not None
-        ]
+        found = [case.client for case in self._cases.all_ours() if case.installed.found_ns is not None]
         for caller, lost in callers.items():
             for client in lost or found:
                 yield caller, client
@@ -247,20 +247,17 @@ class Adoption(Part):
         Args:
             is_here: it speaks to us. Where there are no copies it is called from here once more.
         """
-        owned = self._replicator.get(client)
-        if owned is not None and owned.record.epoch == epoch:
-            owned.installed.is_lost = True
-            self.release_lost([client])
+        case = self._cases.ours(client)
+        if case is not None and case.record.epoch == epoch:
+            case.installed.is_lost = True
+            self.release_if_lost(case)
             if is_here and not self._replicator.keeps_copies:
                 self._forsaken[client] = None
 
-    def release_lost(self, clients: Iterable[ClientId]) -> None:
-        """Those of these clients that nothing here serves, if there is a copy by now."""
-        for client in clients:
-            owned = self._replicator.get(client)
-            if owned is not None and owned.installed.is_lost and owned.acknowledged_by():
-                self._replicator.disown(client, is_released=True)
-                self._release([owned.record])
+    def release_if_lost(self, case: Case) -> None:
+        """A client that nothing here serves, if there is a copy by now."""
+        if case.installed.is_lost and case.owned.acknowledged_by():
+            self._release([self._cases.disown(case, is_released=True)])
 
     def take_released_at(self) -> dict[IpAddress, tuple[Holder, ...]]:
         """To which addresses clients speak that were released since the last call, and who has copies."""
@@ -269,14 +266,14 @@ class Adoption(Part):
 
     def _take_back(self, client: ClientId, now_ns: int) -> None:
         """Nothing serves a client, and nobody else has its record: it is called as if it had brought that."""
-        owned = self._replicator.get(client)
-        if owned is None or not owned.installed.is_lost:
+        case = self._cases.ours(client)
+        if case is None or not case.installed.is_lost:
             return
-        record, taken = owned.record, owned.whereabouts.taken
+        record, taken = case.record, case.whereabouts.taken
         if taken is not None and self._peers.is_alive(taken.owner):
             # One that offered it, and has not heard that it came, would wait for that.
-            self._coordinator.leave_to(taken, taken.owner)
-        self._replicator.disown(client)
+            self._notices.leave_to(taken, taken.owner)
+        self._cases.disown(case)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
         brought = record.as_brought()
         self._store.put(RecordCopy(record=brought))
@@ -313,13 +310,16 @@ class Adoption(Part):
                 taken.append(record)
                 continue
             served = tuple(self._connections.served_here(record))
-            if any(owned.installed.found_ns is None for owned in served):
+            if any(case.installed.found_ns is None for case in served):
                 # The IKE daemon told of the client before its record came, and so it became a new one; or it
                 # has connected anew.
                 self._drop_everywhere(record)
-                for owned in served:
-                    if owned.record.state.shares_ike_sa(record.state):
-                        remember(self._present_ids, record.client, owned.record.client)
+                for case in served:
+                    if (
+                        case.record.state.shares_ike_sa(record.state)
+                        and len(self._present_ids) < REMEMBERED_MAX
+                    ):
+                        self._present_ids[record.client] = case.client
                 continue
             self._recalled[record.client] = record
             self._unasked.append((record.client, record.state))
@@ -336,20 +336,20 @@ class Adoption(Part):
         kept = self._store.peek(record.client)
         if kept is not None and kept.epoch < epoch:
             # A former owner sent us a copy of its own before we knew that the client is here.
-            self._coordinator.superseded(record.client, None, now_ns=now_ns)
+            self._coordinator.takeovers.superseded(record.client, None, now_ns=now_ns)
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
-        owned = self._replicator.own(adopted, former=self._holders(record))
-        owned.installed.found_ns = now_ns
+        case = self._cases.own(adopted, former=self._holders(record))
+        case.installed.found_ns = now_ns
         ike_sa = record.state.ike_sa
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
-            owned.installed.found_expecting = SentRequest(
+            case.installed.found_expecting = SentRequest(
                 spis=ike_sa.spis, message_id=ike_sa.message_id_responder
             )
         self._outbox.report("client-adopted", client=record.client)
         self._outbox.do(RouteClient(client=record.client, state=record.state, present=True))
         if record.epoch.counter:
-            self._used_message_ids.recover(record.client, now_ns=now_ns)
+            self._used_message_ids.recover(case, now_ns=now_ns)
         else:
             # Its taker has returned it: what that one has yet to send would call the client away from there.
             self._replicator.note_untaken(record.client, None)
@@ -367,8 +367,8 @@ class Adoption(Part):
         Replicas may have lanes of its keys under that id. So there are none to give under this one: the lack
         of them leads to a rekey.
         """
-        for owned in tuple(self._connections.served_here(record)):
-            known = owned.record
+        for case in tuple(self._connections.served_here(record)):
+            known = case.record
             if record.state.shares_ike_sa(known.state):
                 self._own_clients.deleted(known.client)
                 keys = {key.outbound_spi: key for key in (*known.keys, *record.keys)}
@@ -393,7 +393,8 @@ class Adoption(Part):
     def _is_accounted_for(self, client: ClientId) -> bool:
         """True if what is here of a client is of a takeover under way, or being deleted: an earlier boot left
         nothing, or it had failed."""
-        return self._coordinator.has_installed(client) or self._conflicts.is_leaving(client)
+        case = self._cases.get(client)
+        return case is not None and (case.state in INSTALLED or case.is_leaving)
 
     def _release(self, records: Iterable[ClientRecord]) -> None:
         """Ends what the kernel may have of clients that are gone, and tells those who keep their records."""
@@ -402,8 +403,7 @@ class Adoption(Part):
         for record in records:
             self._outbox.report("client-released", client=record.client)
             if not self._is_accounted_for(record.client):
-                self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
-                self._conflicts.released(record)
+                self._removals.release(record)
             # Who returned a record may be no replica any more, and would wait for us for ever.
             holders = dict.fromkeys(self._holders(record))
             kept = self._store.peek(record.client)

@@ -13,8 +13,7 @@ apart, so that this is what holds:
 - Whatever a connection took the place of, it did so when it was made: one that has moved since ends nothing.
 - One IKE_SA is one connection, whatever ids it has: two gateways cannot both keep it, nor one have it twice.
 
-All of this is looked at whenever a client became ours, or more is known of what lies behind it: `OwnedIndex`
-tells, and no event has to remember.
+All of this is looked at whenever a client became ours, or more is known of what lies behind it (rule J4).
 """
 
 from __future__ import annotations
@@ -24,17 +23,14 @@ from collections.abc import Iterator
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.replication.messages import RecordVersion
-from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.packed_record import PackedRecord
 from gossipsa.replication.peer_index import may_be_one
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.conflict import Conflicts, has_heard
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.handover import Handovers
-from gossipsa.takeover.installing import message_ids_for
+from gossipsa.takeover.case import Case, Rival
+from gossipsa.takeover.conflict import FRESH_NS, Conflicts
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.unheard_calls import FRESH_NS
+from gossipsa.takeover.takeovers import Takeovers
 
 _INTERVAL_NS = 200_000_000
 
@@ -50,86 +46,74 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
 class Connections(Part):
     """Finds those of one peer, among owned clients and among records kept for others."""
 
-    def __init__(
-        self, shared: Shared, *, coordinator: Coordinator, conflicts: Conflicts, handovers: Handovers
-    ) -> None:
+    def __init__(self, shared: Shared, *, takeovers: Takeovers, conflicts: Conflicts) -> None:
         super().__init__(shared)
-        self._handovers = handovers
-        self._coordinator = coordinator
+        self._takeovers = takeovers
         self._conflicts = conflicts
         self._looked_ns = 0
 
-    def served_here(self, record: ClientRecord) -> Iterator[OwnedRecord]:
+    def served_here(self, record: ClientRecord) -> Iterator[Case]:
         """Owned clients that may have taken the place of another connection of their peer, or lost it."""
         for client in self._replicator.index.of_peer(record.state):
-            owned = self._replicator.get(client)
-            if owned is not None and client != record.client and may_be_one(owned.record.state, record.state):
-                yield owned
+            case = self._cases.ours(client)
+            if case is not None and client != record.client and may_be_one(case.record.state, record.state):
+                yield case
 
-    def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: looks at whatever else is here of peers of which something is new."""
-        for client in self._replicator.index.take_came():
-            owned = self._replicator.get(client)
-            if owned is None:
-                continue
-            others = self._store.predecessors(owned.record)
-            if not others:
-                continue
-            self._note(owned, self._rivals_of(owned.record))
-            for other in others:
-                self._coordinator.call_quietly(other.client, now_ns=now_ns)
-            if owned.installed.found_ns is None:
-                # It has just connected, or answered. Of one that was found again that is not known.
-                self.spoke(owned, is_new=True, now_ns=now_ns)
-                continue
-            for other in others:
-                if other.state.shares_ike_sa(owned.record.state) and self._has_living_owner(other):
-                    # That copy came before the client was found.
-                    self._claim(other, owned.record)
+    def look_at_peer(self, case: Case, *, now_ns: int) -> None:
+        """Something is new of an owned client: looks at whatever else is here of its peer."""
+        others = self._store.predecessors(case.record)
+        if not others:
+            return
+        self._note(case, self._rivals_of(case.record))
+        for other in others:
+            if (called := self._cases.being_taken(other.client)) is not None:
+                self._takeovers.call_quietly(called, now_ns=now_ns)
+        if case.installed.found_ns is None:
+            # It has just connected, or answered. Of one that was found again that is not known.
+            self.spoke(case, is_new=True, now_ns=now_ns)
+            return
+        for other in others:
+            if other.state.shares_ike_sa(case.record.state) and self._has_living_owner(other):
+                # That copy came before the client was found.
+                self._claim(other, case.record)
 
-    def keep_own(self, *, now_ns: int) -> None:
-        """Who had an IKE_SA of ours under another id is gone: the client stays, and is called back."""
-        for record in self._coordinator.takeovers.take_served_here():
-            for owned in tuple(self.served_here(record)):
-                if owned.record.state.shares_ike_sa(record.state):
-                    self._end(record, owned.record, now_ns)
-                    self._handovers.left_to_us(
-                        owned.record.client,
-                        Holder(record.owner, record.epoch.boot),
-                        next_message_id=min(message_ids_for(record, is_living=True) or (0,)),
-                        now_ns=now_ns,
-                    )
+    def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[Case]:
+        """Who had an IKE_SA of ours under another id is gone. Returns the clients that stay with it."""
+        staying = [case for case in self.served_here(record) if case.record.state.shares_ike_sa(record.state)]
+        for case in staying:
+            self._end(record, case.record, now_ns)
+        return staying
 
     def tick(self, *, now_ns: int) -> None:
         """Ends the records of clients that are called, and speak to us on another connection meanwhile."""
         if now_ns < self._looked_ns + _INTERVAL_NS:
             return
         self._looked_ns = now_ns
-        for client, since_ns in self._coordinator.takeovers.called_quietly():
+        for client, since_ns in self._takeovers.called_quietly():
             record = self._store.get(client)
             if record is None or self._had_several(record):
                 continue
-            for owned in self.served_here(record):
-                is_heard = has_heard(owned, since_ns=since_ns + FRESH_NS)
-                if is_heard and record.client not in owned.whereabouts.beside:
-                    self._end(record, owned.record, now_ns)
+            for case in self.served_here(record):
+                is_heard = case.whereabouts.is_heard_since(since_ns + FRESH_NS)
+                if is_heard and record.client not in case.whereabouts.beside:
+                    self._end(record, case.record, now_ns)
                     break
 
-    def spoke(self, owned: OwnedRecord, *, is_new: bool = False, now_ns: int) -> None:
+    def spoke(self, case: Case, *, is_new: bool = False, now_ns: int) -> None:
         """An owned client sent something by IKE: what it was before is nobody's to take over.
 
         Args:
             is_new: the connection is new to us: owners of others that live may not know of it.
         """
-        for old in self._rivals_of(owned.record):
-            if old.client in owned.whereabouts.beside:
+        for old in self._rivals_of(case.record):
+            if old.client in case.whereabouts.beside:
                 continue
             if self._has_living_owner(old):
                 if is_new:
                     # It decides by whom the client is heard.
-                    self._claim(old, owned.record)
+                    self._claim(old, case.record)
             elif not self._had_several(old):
-                self._end(old, owned.record, now_ns)
+                self._end(old, case.record, now_ns)
 
     def kept(self, record: ClientRecord, *, known: PackedRecord | None, now_ns: int) -> None:
         """An owner has put a record here.
@@ -138,18 +122,18 @@ class Connections(Part):
             known: the version that was here before, if there was one: who else has the client was told then,
                 and may be the newer one of the two unless the client has spoken since.
         """
-        for owned in tuple(self.served_here(record)):
-            is_same = record.state.shares_ike_sa(owned.record.state)
-            if record.client in owned.whereabouts.older and not is_same:
+        for case in tuple(self.served_here(record)):
+            is_same = record.state.shares_ike_sa(case.record.state)
+            if record.client in case.whereabouts.older and not is_same:
                 if known is None or known.epoch != record.epoch:
                     # Its owner began anew, or is another one, and may not have heard.
-                    self._claim(record, owned.record)
-            elif is_same or not self.may_both_live(owned, record.client):
-                if is_same and record.epoch < owned.record.epoch:
-                    self._claim(record, owned.record)
+                    self._claim(record, case.record)
+            elif is_same or not self.may_both_live(case, record.client):
+                if is_same and record.epoch < case.record.epoch:
+                    self._claim(record, case.record)
                     continue
                 rival = Rival(record.owner, record.epoch, record.obeyed, RecordVersion.of(record), is_same)
-                self._conflicts.meet(owned, rival, now_ns=now_ns)
+                self._conflicts.meet(case, rival, now_ns=now_ns)
         if record.former_owners:
             # What it took the place of was seen when it was made.
             return
@@ -174,46 +158,45 @@ class Connections(Part):
         and no copy of either record is anywhere to show it."""
         if other.obeyed is None or other.connection is not None:
             return
-        client = self._replicator.index.with_ike_sa(other.obeyed.spis)
-        owned = self._replicator.get(client) if client is not None else None
-        if owned is not None:
+        case = self._cases.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
+        if case is not None:
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
             rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
-            self._conflicts.meet(owned, rival, now_ns=now_ns)
+            self._conflicts.meet(case, rival, now_ns=now_ns)
 
-    def is_same(self, owned: OwnedRecord, other: Ownership) -> bool:
+    def is_same(self, case: Case, other: Ownership) -> bool:
         """True if another gateway is known to have the very same connection under another id."""
         if other.connection is None:
             return False
-        if other.obeyed is not None and other.obeyed.spis == owned.record.state.ike_sa.spis:
+        if other.obeyed is not None and other.obeyed.spis == case.ike_sa.spis:
             return True
         kept = self._store.get(other.connection.client)
-        return kept is not None and kept.state.shares_ike_sa(owned.record.state)
+        return kept is not None and kept.state.shares_ike_sa(case.record.state)
 
-    def may_both_live(self, owned: OwnedRecord, other: ClientId) -> bool:
+    def may_both_live(self, case: Case, other: ClientId) -> bool:
         """True if an owned client is not to be given up to a gateway that has another connection of its peer.
 
         A peer that has several here may have made one more, or one in place of any of these: the IKE daemon
         finds out.
         """
-        if other in owned.whereabouts.older or other in owned.whereabouts.beside:
+        if other in case.whereabouts.older or other in case.whereabouts.beside:
             return True
-        return any(each.record.client != other for each in self.served_here(owned.record))
+        return any(each.record.client != other for each in self.served_here(case.record))
 
     def claim_if_served(self, record: ClientRecord) -> bool:
         """True if the client of a record that is kept here is ours under another id: its owner is told."""
-        for owned in self.served_here(record):
-            if record.client not in owned.whereabouts.beside:
-                self._claim(record, owned.record)
+        for case in self.served_here(record):
+            if record.client not in case.whereabouts.beside:
+                self._claim(record, case.record)
                 return True
         return False
 
-    def _note(self, owned: OwnedRecord, others: tuple[ClientRecord, ...]) -> None:
+    def _note(self, case: Case, others: tuple[ClientRecord, ...]) -> None:
         """What else was known of the peer when a client came."""
-        taken, whereabouts = owned.whereabouts.taken, owned.whereabouts
+        taken, whereabouts = case.whereabouts.taken, case.whereabouts
         if whereabouts.older or whereabouts.beside:
             return
-        if taken is None and owned.installed.found_ns is None and owned.record.found_ike_sa is None:
+        if taken is None and case.installed.found_ns is None and case.record.found_ike_sa is None:
             whereabouts.older = frozenset(other.client for other in others)
         if taken is not None:
             whereabouts.beside = frozenset(
@@ -239,8 +222,8 @@ class Connections(Part):
         """Nobody needs the old record any more. Others that keep it hear so from the client's gateway."""
         self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
         if new.owner != self._me.gateway and new.state.shares_ike_sa(old.state):
-            self._coordinator.leave_called_to(old.client, new.owner, RecordVersion.of(new))
-        self._coordinator.drop_copy(old.client, old.epoch, now_ns=now_ns)
+            self._takeovers.leave_to_twin(old.client, new.owner, RecordVersion.of(new))
+        self._takeovers.drop_copy(old.client, old.epoch, now_ns=now_ns)
         if new.owner == self._me.gateway:
             ownership = Ownership.under_another_id(RecordVersion.of(old), new)
             for holder in old.replicas:

@@ -89,9 +89,7 @@ class DeadGateways(Part):
 
     def failed(self, name: GatewayName) -> None:
         """The verdict of the mesh."""
-        for dead in self._gateways.values():
-            # It may have been before us for some of them.
-            dead.unbegun.order_anew()
+        self.order_anew()
         if name not in self._gateways:
             self._watch(name)
         self._gateways[name].failed = True
@@ -104,8 +102,8 @@ class DeadGateways(Part):
         """True while its IKE daemon is asked, and not known to be silent."""
         return name in self._gateways and not self._gateways[name].begun
 
-    def address_came(self) -> None:
-        """Clients that speak to it hear nobody else: whoever was before us lets go of them."""
+    def order_anew(self) -> None:
+        """Whoever was before us for some clients may be gone, or have let go of their address."""
         for dead in self._gateways.values():
             dead.unbegun.order_anew()
 

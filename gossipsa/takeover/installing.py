@@ -1,27 +1,29 @@
-"""From a copy to a client that is served: first provisionally, then for good.
+"""What IKE daemon and kernel have of a client: the way in, and the way out.
 
-`ProvisionalInstall`: one that has yet to answer, as its record has it, with our own address and numbers.
-`Succession`: one that answered, and is ours from there on, whatever comes.
+`Installs`: first provisionally, as its record has it, with our own address and numbers; for good when it has
+answered. `Removals`: one that is ours no more is deleted, and its owner gets the last numbers of our kernel.
 """
 
 from __future__ import annotations
 
 import msgspec
 
+from gossipsa.calls.redirect import Redirect, local_endpoint, with_endpoints
 from gossipsa.core.effects import ActivateClient, CloseWindow, InstallClient, OutboundNumbers, RemoveClient
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Holder
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.replication.messages import CounterUpdate
 from gossipsa.replication.record import ClientRecord
+from gossipsa.takeover.case import Case, Released, Rival
+from gossipsa.takeover.messages import AnswerOffers, CloseWindows, OfferAnswer, OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.redirect import Redirect, local_endpoint, with_endpoints
-from gossipsa.takeover.states import Attempt
 
 _UNTAKEN_MAX = 16
 
 
-class ProvisionalInstall(Part):
+class Installs(Part):
     """Has IKE daemon and kernel get clients, and prepares what these are told."""
 
     def __init__(self, shared: Shared, *, numbers: TakerNumbers) -> None:
@@ -29,12 +31,13 @@ class ProvisionalInstall(Part):
         self._numbers = numbers
         self._ike_port = shared.settings.ike_port
 
-    def install(self, attempt: Attempt, record: ClientRecord, *, remote: Endpoint) -> bool:
+    def install(self, case: Case, record: ClientRecord, *, remote: Endpoint) -> bool:
         """False if the record is of no use here. Nothing is installed yet if the attempt is a quiet one.
 
         Args:
             remote: where the client is likely to be.
         """
+        attempt = case.attempt
         own = self._told_addresses.serving(record, remote)
         try:
             if own is None:
@@ -56,52 +59,100 @@ class ProvisionalInstall(Part):
                 is_old=record.is_brought,
             )
         except CallerError as error:
-            self._outbox.report("record-unusable", client=attempt.client, detail=str(error))
+            self._outbox.report("record-unusable", client=case.client, detail=str(error))
             return False
         attempt.sendings = 0
         attempt.record = record
-        attempt.installed = None
+        case.installed.provisional = None
         if not attempt.is_quiet:
-            self._put_in(attempt, record, state)
+            self._put_in(case, record, state)
         return True
 
-    def catch_up(self, attempt: Attempt, newest: ClientRecord) -> None:
+    def commit(self, case: Case, *, now_ns: int) -> None:
+        """A client has answered: owns it under the epoch of the attempt, and has it activated."""
+        newest = self._store.take(case.client)
+        assert newest is not None
+        self._catch_up(case, newest)
+        attempt, redirect = case.attempt, case.attempt.redirect
+        assert attempt.record is not None
+        assert redirect is not None
+        # What was installed counts: an owner that was not dead may have sent a newer record meanwhile.
+        record = attempt.record.with_ceilings({key.outbound_spi: key.ceiling for key in newest.keys})
+        record = record.with_counters(newest.counters)
+        # Above all that the client was sent: see message_ids/used.py.
+        message_id = redirect.end_message_id
+        expected = record.state.ike_sa.message_id_responder
+        state = with_endpoints(record.state, local=redirect.local, remote=redirect.remote)
+        state = state.with_message_ids(initiator=message_id, responder=expected)
+        taken = (
+            msgspec.structs.replace(record, state=state, last_redirect=redirect.answered, first_untaken=None)
+            .succeeded_by(self._me.gateway, attempt.epoch)
+            .with_ceilings({spi: numbers.last for spi, numbers in attempt.ranges.items()})
+        )
+        former = (record.owner, *(holder.gateway for holder in (*record.replicas, *newest.replicas)))
+        if attempt.may_be_overtaken:
+            former += self._peers.live()
+        self._cases.own(taken, former=former)
+        case.owned.in_use = dict(attempt.ranges)
+        case.installed.unusable = frozenset(key.outbound_spi for key in record.keys).difference(
+            attempt.ranges
+        )
+        case.whereabouts.taken = record
+        case.whereabouts.heard_ns = now_ns
+        case.whereabouts.former = Holder(record.owner, record.epoch.boot)
+        self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
+        if record.counters != attempt.record.counters:
+            # An owner that was not dead went on receiving after the client was installed here.
+            self._outbox.do(CloseWindow(client=case.client, state=state, counters=record.counters))
+        self._outbox.do(
+            ActivateClient(
+                client=case.client,
+                epoch=attempt.epoch,
+                state=state,
+                message_id_initiator=message_id,
+                stays_blocked=bool(case.installed.unusable),
+            )
+        )
+
+    def _catch_up(self, case: Case, newest: ClientRecord) -> None:
         """Installs a client that has answered, if it was called quietly; anew, if it has other CHILD_SAs by
         now, or is elsewhere."""
+        attempt, installed = case.attempt, case.installed
         assert attempt.record is not None
         assert attempt.redirect is not None
         record = attempt.record
         if newest.state.children != record.state.children:
-            record = self._rekeyed(attempt, record, newest)
+            record = self._rekeyed(case, record, newest)
         state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
-        if state != attempt.installed:
-            if attempt.installed is not None:
+        if state != installed.provisional:
+            if installed.provisional is not None:
                 # Nothing was sent yet under what is taken away.
                 self._outbox.do(
-                    RemoveClient(client=attempt.client, epoch=attempt.epoch, state=attempt.installed)
+                    RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
                 )
-            attempt.is_installed_late = True
-            self._put_in(attempt, record, state)
+            installed.is_late = True
+            self._put_in(case, record, state)
 
-    def _rekeyed(self, attempt: Attempt, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
+    def _rekeyed(self, case: Case, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
         """The client rekeyed at its owner while we told it to come: its newest record, if that is of use.
 
         An owner that was taken for dead and lives has granted us numbers of the new keys; else they are
         replaced before anything is sent.
         """
+        attempt = case.attempt
         ranges = self._numbers.free_ranges(newest)
         lacks_numbers = attempt.consented and len(ranges) < len(newest.keys)
         if lacks_numbers or newest.state.ike_sa.spis != record.state.ike_sa.spis:
-            # What is not closed: see handover.py.
-            self._outbox.report("handover-out-of-step", client=attempt.client, gateway=attempt.owner)
+            # What is not closed: see moves/handovers.py.
+            self._outbox.report("handover-out-of-step", client=case.client, gateway=attempt.owner)
             return record
-        self._outbox.report("handover-caught-up", client=attempt.client, gateway=attempt.owner)
+        self._outbox.report("handover-caught-up", client=case.client, gateway=attempt.owner)
         attempt.ranges = ranges
         return newest
 
-    def _put_in(self, attempt: Attempt, record: ClientRecord, state: ClientState) -> None:
+    def _put_in(self, case: Case, record: ClientRecord, state: ClientState) -> None:
         """`state` is the record's, with our own address."""
-        numbers = []
+        attempt, numbers = case.attempt, []
         for child in state.children:
             counters = record.counters_of(child.outbound_spi)
             mine = attempt.ranges.get(child.outbound_spi)
@@ -117,12 +168,12 @@ class ProvisionalInstall(Part):
                     window_bitmap=counters.window_bitmap if counters else (),
                 )
             )
-        attempt.installed = state
-        attempt.lost_by_ike_daemon = False
+        case.installed.provisional = state
+        case.installed.lost_by_ike_daemon = False
         attempt.record = record
         self._outbox.do(
             InstallClient(
-                client=attempt.client,
+                client=case.client,
                 epoch=attempt.epoch,
                 state=state,
                 numbers=tuple(numbers),
@@ -143,62 +194,64 @@ def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...]
     return tuple(untaken) if is_living else (*untaken, known, known + 1)
 
 
-class Succession(Part):
-    """Makes records of others our own, and remembers what is still to be done about them."""
+class Removals(Part):
+    """Clients that are being taken out, since another gateway owns them or may take them."""
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
-        self._moved: list[ClientId] = []
+        self._count = 0
 
-    def succeed(self, attempt: Attempt, newest: ClientRecord, *, now_ns: int) -> None:
-        """Owns the client under the epoch of the attempt, and has it activated.
+    def __len__(self) -> int:
+        """Those whose owner is known."""
+        return self._count
 
-        Args:
-            newest: the record as its former owner sent it last.
-        """
-        redirect = attempt.redirect
-        assert attempt.record is not None
-        assert redirect is not None
-        # What was installed counts: an owner that was not dead may have sent a newer record meanwhile.
-        record = attempt.record.with_ceilings({key.outbound_spi: key.ceiling for key in newest.keys})
-        record = record.with_counters(newest.counters)
-        # Above all that the client was sent: see ike_window.py.
-        message_id = redirect.end_message_id
-        expected = record.state.ike_sa.message_id_responder
-        state = with_endpoints(record.state, local=redirect.local, remote=redirect.remote)
-        state = state.with_message_ids(initiator=message_id, responder=expected)
-        taken = (
-            msgspec.structs.replace(record, state=state, last_redirect=redirect.answered, first_untaken=None)
-            .succeeded_by(self._me.gateway, attempt.epoch)
-            .with_ceilings({spi: numbers.last for spi, numbers in attempt.ranges.items()})
-        )
-        former = (record.owner, *(holder.gateway for holder in (*record.replicas, *newest.replicas)))
-        if attempt.may_be_overtaken:
-            former += self._peers.live()
-        owned = self._replicator.own(taken, former=former)
-        owned.installed.in_use = dict(attempt.ranges)
-        owned.whereabouts.taken = record
-        owned.whereabouts.heard_ns = now_ns
-        owned.installed.unusable = frozenset(key.outbound_spi for key in record.keys).difference(
-            attempt.ranges
-        )
-        self._moved.append(attempt.client)
-        owned.whereabouts.former = Holder(record.owner, record.epoch.boot)
-        self._outbox.report("client-moved", client=attempt.client, gateway=attempt.owner)
-        if record.counters != attempt.record.counters:
-            # An owner that was not dead went on receiving after the client was installed here.
-            self._outbox.do(CloseWindow(client=attempt.client, state=state, counters=record.counters))
-        self._outbox.do(
-            ActivateClient(
-                client=attempt.client,
-                epoch=attempt.epoch,
-                state=state,
-                message_id_initiator=message_id,
-                stays_blocked=bool(owned.installed.unusable),
+    def take_out(self, case: Case, record: ClientRecord, successor: Rival) -> None:
+        """Deletes what kernel and IKE daemon have of a client, as our last record has it."""
+        self._await_numbers(case, successor)
+        self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
+
+    def release(self, record: ClientRecord) -> None:
+        """The same of one that whoever has a copy may take."""
+        self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
+        released = Released(record.epoch, record.state.ike_sa.message_id_initiator)
+        self._cases.open(record.client).installed.released = released
+
+    def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
+        """The client was taken out, or could not be: its owner learns the last numbers, if there are any."""
+        installed = self._cases.open(client).installed
+        if installed.successor is not None:
+            self._close_windows(client, installed.successor, counters)
+            installed.successor = None
+            self._count -= 1
+        elif installed.released is not None:
+            installed.released.counters = counters
+
+    def succeeded(self, client: ClientId, owner: Rival) -> None:
+        """A client that may have been ours has another owner."""
+        case = self._cases.get(client)
+        if case is None or case.installed.released is None:
+            return
+        released, case.installed.released = case.installed.released, None
+        self._cases.note_changed(case)
+        if owner.epoch < released.epoch:
+            # We had taken the client from it, and nobody else is left to say so.
+            left = OfferAnswer(
+                client=client,
+                epoch=owner.epoch,
+                outcome=OfferOutcome.GAVE_UP,
+                next_message_id=released.next_message_id,
             )
-        )
+            self._outbox.send(owner.gateway, AnswerOffers(answers=(left,)))
+        if released.counters is None:
+            self._await_numbers(case, owner)
+        else:
+            self._close_windows(client, owner, released.counters)
 
-    def take_moved(self) -> list[ClientId]:
-        """The clients that became ours since the last call."""
-        moved, self._moved = self._moved, []
-        return moved
+    def _await_numbers(self, case: Case, successor: Rival) -> None:
+        self._count += case.installed.successor is None
+        case.installed.successor = successor
+
+    def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
+        if counters:
+            update = CounterUpdate(client=client, epoch=owner.epoch, counters=counters)
+            self._outbox.send(owner.gateway, CloseWindows(updates=(update,)))

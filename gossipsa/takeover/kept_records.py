@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 
-import msgspec
-
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.replication.messages import (
     AcknowledgeCounters,
     AcknowledgeDrops,
@@ -16,52 +14,38 @@ from gossipsa.replication.messages import (
     PutRecords,
     RecordCopy,
     RecordVersion,
-    ReturnRecords,
     UpdateCounters,
-    in_parts,
 )
-from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.packed_record import PackedRecord
-from gossipsa.replication.recall import RETURNED_UNASKED_MIN
-from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import obeyed_later
-from gossipsa.replication.shards import SHARD_COUNT
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.handover import Handovers
-from gossipsa.takeover.messages import AcknowledgeOwnership, AnnounceOwnership, OfferClients, Ownership
-from gossipsa.takeover.news import Announcer
+from gossipsa.takeover.installing import Removals
+from gossipsa.takeover.messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.redirect import with_endpoints
-from gossipsa.takeover.states import State
-
-_RETURN_RECORDS_MAX = 64
-_RETURNED_AT_ONCE = 1_024
-"""Some 20 ms of work, and 600 kB for the stream to the gateway that asks."""
-_LOOKED_AT_AT_ONCE = 16_384
-_RETURNED_STATES = frozenset({State.WAITING, State.CLAIMING, State.YIELDED, State.HELD})
-"""Of a takeover that has not touched the client: its owner may have it back."""
+from gossipsa.takeover.takeovers import Takeovers
 
 
 class KeptRecords(Part):
-    """Stores, drops and returns records; the highest epoch wins, and whoever believes otherwise is told."""
+    """Stores and drops records; the highest epoch wins, and whoever believes otherwise is told."""
 
     def __init__(
         self,
         shared: Shared,
         *,
-        coordinator: Coordinator,
+        takeovers: Takeovers,
         announcer: Announcer,
         conflicts: Conflicts,
-        handovers: Handovers,
+        removals: Removals,
         connections: Connections,
     ) -> None:
         super().__init__(shared)
-        self._coordinator = coordinator
+        self._takeovers = takeovers
         self._announcer = announcer
         self._conflicts = conflicts
-        self._handovers = handovers
+        self._removals = removals
         self._connections = connections
 
     def hear_put(self, sender: Holder, message: PutRecords, *, now_ns: int) -> None:
@@ -77,12 +61,13 @@ class KeptRecords(Part):
             if self._me not in record.replicas:
                 # It waited for an earlier boot of ours, and so did the lanes with it (rule R2).
                 continue
-            owned = self._replicator.get(record.client)
-            if owned is not None:
-                if record.epoch < owned.record.epoch:
+            case = self._cases.ours(record.client)
+            if case is not None:
+                if record.epoch < case.record.epoch:
                     self._announcer.tell(sender.gateway, record.client)
                     continue
-                if not self._meet(owned, Rival(sender.gateway, record.epoch, record.obeyed), now_ns):
+                rival = Rival(sender.gateway, record.epoch, record.obeyed)
+                if not self._conflicts.meet(case, rival, now_ns=now_ns):
                     continue
             newer = self._keep(sender, copy, now_ns)
             if newer is not None:
@@ -132,7 +117,7 @@ class KeptRecords(Part):
                 continue
             # A newer version was put here since, and the drop was late.
             if record.version <= (version.epoch, version.sequence):
-                self._coordinator.drop_copy(version.client, version.epoch, by=sender.gateway, now_ns=now_ns)
+                self._takeovers.drop_copy(version.client, version.epoch, by=sender.gateway, now_ns=now_ns)
         self._outbox.send(sender.gateway, AcknowledgeDrops(versions=message.versions))
 
     def drop_all(self, *, now_ns: int) -> None:
@@ -140,124 +125,13 @@ class KeptRecords(Part):
         for client in self._store.clients():
             kept = self._store.peek(client)
             assert kept is not None
-            self._coordinator.drop_copy(client, kept.epoch, now_ns=now_ns)
+            self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
 
     def hear_announcement(self, sender: Holder, message: AnnounceOwnership, *, now_ns: int) -> None:
         """Somebody owns a client, by its own word or by a replica's."""
         obeyed = [ownership for ownership in message.ownerships if self._obey(sender, ownership, now_ns)]
         if obeyed:
             self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
-
-    def hear_offers(self, sender: Holder, message: OfferClients, *, willing: bool, now_ns: int) -> None:
-        """A living owner wants clients moved to us, if we are willing."""
-        fresh = []
-        for offer in message.offers:
-            if offer.client in self._replicator:
-                # It answered us, and the owner did not hear of it.
-                self._announcer.tell(sender.gateway, offer.client)
-            else:
-                fresh.append(offer)
-        self._coordinator.hear_offers(
-            sender, OfferClients(offers=tuple(fresh)), willing=willing, now_ns=now_ns
-        )
-
-    def gateway_started(self, name: GatewayName, *, live: int) -> None:
-        """A gateway is there that was not, or not in this boot: one of so many live ones.
-
-        It is given the first part of what there is, and asks for the others.
-        """
-        owner = self._peers.holder(name)
-        if owner is None or live < RETURNED_UNASKED_MIN or not (len(self._store) or len(self._replicator)):
-            return
-        records: list[ClientRecord] = []
-        shard = 0
-        while not records and shard < SHARD_COUNT:
-            # Most have nothing of it, and say so to nobody.
-            records, shard = self._part_for(owner, shard)
-        if records:
-            self._return(name, records, following=shard)
-
-    def taken_over(self, client: ClientId) -> None:
-        """A client is ours now. Its former owner may have begun anew, and asked us, while we were taking it:
-        it did not hear of the client then, and may have its SAs.
-        """
-        owned = self._replicator.get(client)
-        if owned is None or owned.whereabouts.taken is None:
-            return
-        former = self._peers.holder(owned.whereabouts.taken.owner)
-        if (
-            former is not None
-            and former.boot != owned.whereabouts.taken.epoch.boot
-            and self._peers.is_live(former.gateway)
-        ):
-            self._return(former.gateway, [self._as_served_by(former.gateway, owned.whereabouts.taken)])
-
-    def hear_recall(self, sender: Holder, shard: int) -> None:
-        """An owner that started anew asks for its records, from a shard on."""
-        records, following = self._part_for(sender, shard)
-        self._return(sender.gateway, records, following=following)
-
-    def _part_for(self, owner: Holder, shard: int) -> tuple[list[ClientRecord], int]:
-        """What is here, from a shard on, of clients that a gateway may serve: they are its own, or were.
-
-        Returns:
-            Not much more than are returned at once, and the shard to go on with: SHARD_COUNT for none.
-        """
-        records: list[ClientRecord] = []
-        looked_at = 0
-        for each in sorted({*self._store.shards_of(owner.gateway), *self._replicator.shards()}):
-            if each < shard:
-                continue
-            if len(records) >= _RETURNED_AT_ONCE or looked_at >= _LOOKED_AT_AT_ONCE:
-                return records, each
-            kept = self._store.clients_of_shard(owner.gateway, each)
-            owned = self._replicator.owned_in(each)
-            looked_at += len(kept) + len(owned)
-            records += self._kept_for(owner, kept)
-            records += self._taken_from(owner.gateway, owned)
-        return records, SHARD_COUNT
-
-    def _return(self, name: GatewayName, records: list[ClientRecord], *, following: int = 0) -> None:
-        parts = tuple(in_parts(records, _RETURN_RECORDS_MAX)) or ((),)
-        for part in parts:
-            self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
-
-    def _kept_for(self, owner: Holder, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
-        """Its records here, but for those of its present boot: those it has itself."""
-        for client in clients:
-            kept = self._store.peek(client)
-            state = self._coordinator.state_of(client)
-            if (
-                kept is not None
-                and kept.epoch.boot != owner.boot
-                and (state is None or state in _RETURNED_STATES)
-            ):
-                yield kept.unpack()
-
-    def _taken_from(self, name: GatewayName, clients: Iterable[OwnedRecord]) -> Iterator[ClientRecord]:
-        """What was taken from it, by us or by one before us: its kernel and IKE daemon may have the client
-        still, and nobody else tells it. It adopts the client or releases it; our epoch, or the client's word,
-        ends what it adopts."""
-        for owned in clients:
-            if name in owned.record.former_owners:
-                yield self._as_served_by(name, owned.whereabouts.taken or owned.record)
-
-    def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:
-        """What a gateway that owned a client before others did may have of it still.
-
-        The epoch is the lowest: adopted above that of the record, an idle client could be won back, by a tie
-        of the counters, by the gateway that it left.
-        """
-        known = record.state.ike_sa.local
-        own = (each for each in self._peers.ike_addresses(name) if each.version == known.address.version)
-        local = Endpoint(next(own, known.address), known.port)
-        return msgspec.structs.replace(
-            record,
-            owner=name,
-            epoch=Epoch(0, record.epoch.boot),
-            state=with_endpoints(record.state, local=local, remote=record.state.ike_sa.remote),
-            last_redirect=None,
-        )
 
     def _keep(self, sender: Holder, copy: RecordCopy, now_ns: int) -> Ownership | None:
         """Returns who owns the client, if that is somebody with a higher epoch, or whom it obeyed later."""
@@ -274,7 +148,7 @@ class KeptRecords(Part):
             self._outbox.report("record-stale", gateway=sender.gateway, client=record.client)
             return Ownership.of(newer)
         self._succeeded(record.client, Rival(record.owner, record.epoch))
-        self._coordinator.superseded(record.client, record.epoch, by=record.owner, now_ns=now_ns)
+        self._takeovers.superseded(record.client, record.epoch, by=record.owner, now_ns=now_ns)
         self._connections.kept(record, known=known, now_ns=now_ns)
         if known_owner != sender.gateway and self._peers.is_live(known_owner):
             # It may not be among those whom the new owner knows to tell.
@@ -286,12 +160,12 @@ class KeptRecords(Part):
         if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
             # Nobody whom we could tell, or yield to.
             return False
-        owned = self._replicator.get(ownership.client)
-        if owned is not None and not self._yields(owned, sender, ownership, now_ns):
+        case = self._cases.ours(ownership.client)
+        if case is not None and not self._yields(case, sender, ownership, now_ns):
             return False
         if ownership.owner == self._me.gateway:
             return False
-        if owned is None and ownership.owner == sender.gateway:
+        if case is None and ownership.owner == sender.gateway:
             self._connections.hear_of_ike_sa(ownership, now_ns=now_ns)
         record = self._store.peek(ownership.client)
         if ownership.owner != sender.gateway:
@@ -305,48 +179,42 @@ class KeptRecords(Part):
             self._tell_of_owner(sender.gateway, record)
             return False
         if record is not None and record.epoch < ownership.epoch:
-            self._coordinator.drop_copy(ownership.client, ownership.epoch, by=ownership.owner, now_ns=now_ns)
+            self._takeovers.drop_copy(ownership.client, ownership.epoch, by=ownership.owner, now_ns=now_ns)
         return True
 
     def _tell_of_owner(self, to: GatewayName, record: PackedRecord) -> None:
         """Somebody believes that a client is another gateway's than our copy says."""
         self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
 
-    def _yields(self, owned: OwnedRecord, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
+    def _yields(self, case: Case, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
         """True if a client of ours was given up to whom a gateway names as its owner."""
         rival = Rival(
             ownership.owner,
             ownership.epoch,
             ownership.obeyed,
             ownership.connection,
-            is_same=self._connections.is_same(owned, ownership),
+            is_same=self._connections.is_same(case, ownership),
         )
         if ownership.owner == self._me.gateway:
             # A replica knows what an earlier boot of ours owned.
-            if owned.record.epoch < ownership.epoch:
-                self._conflicts.overtake(owned, rival, now_ns=now_ns)
+            if case.record.epoch < ownership.epoch:
+                self._conflicts.overtake(case, rival, now_ns=now_ns)
             return False
         if (
             ownership.connection is not None
             and not rival.is_same
             # The peer has both.
-            and self._connections.may_both_live(owned, ownership.connection.client)
+            and self._connections.may_both_live(case, ownership.connection.client)
         ):
             return False
-        if owned.record.epoch > ownership.epoch:
+        if case.record.epoch > ownership.epoch:
             # A replica may tell of it before the owner does.
             for name in dict.fromkeys((ownership.owner, sender.gateway)):
                 self._announcer.tell(name, ownership.client)
             return False
-        return self._meet(owned, rival, now_ns)
+        return self._conflicts.meet(case, rival, now_ns=now_ns)
 
     def _succeeded(self, client: ClientId, owner: Rival) -> None:
         """Somebody says that it owns a client, which may have been ours."""
         self._replicator.succeeded(client, owner.gateway)
-        self._conflicts.succeeded(client, owner)
-
-    def _meet(self, owned: OwnedRecord, rival: Rival, now_ns: int) -> bool:
-        """True if a client of ours was given up to somebody with a higher epoch."""
-        return self._handovers.taken(owned, rival, now_ns=now_ns) or self._conflicts.meet(
-            owned, rival, now_ns=now_ns
-        )
+        self._removals.succeeded(client, owner)

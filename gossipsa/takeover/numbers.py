@@ -17,49 +17,16 @@ lanes, which could not take the client over.
 
 from __future__ import annotations
 
-from collections import OrderedDict
-
 from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.inputs import PacketLimitReached
-from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BootId, ClientId, Epoch, IpAddress
+from gossipsa.identifiers import ClientId, Epoch, IpAddress
 from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ends_of
-from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
+from gossipsa.takeover.case import Attempt, Case, OthersClaims
+from gossipsa.takeover.cases import Due
 from gossipsa.takeover.messages import ClientClaim
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import Attempt
-
-_CLAIMED_CLIENTS_MAX = 65_536
-"""Of more, the oldest claims are taken for numbers that were sent."""
-
-
-class _Claims:
-    """Claims of others to one client, since its record became what it is."""
-
-    __slots__ = ("epoch", "known", "open", "raised")
-
-    def __init__(self, record: ClientRecord) -> None:
-        self.epoch = record.epoch
-        self.known = {key.outbound_spi: key.ceiling for key in record.keys}
-        """Ceilings without any claim."""
-        self.open: dict[BootId, tuple[Epoch, dict[int, int]]] = {}
-        """Of each claimer that may be sending, its last claim."""
-        self.raised: dict[int, int] = {}
-        """The highest ceilings that were claimed: those in the record, if it has no higher ones."""
-
-    def explains(self, record: ClientRecord) -> bool:
-        """False if the record has ceilings that come from no claim."""
-        return self.epoch == record.epoch and all(
-            key.ceiling <= max(self.known.get(key.outbound_spi, 0), self.raised.get(key.outbound_spi, 0))
-            for key in record.keys
-        )
-
-    def ceiling_of(self, outbound_spi: int) -> int:
-        """The highest number that may have been sent."""
-        claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in self.open.values())
-        return max(self.known.get(outbound_spi, 0), *claimed, 0)
 
 
 class TakerNumbers(Part):
@@ -68,7 +35,6 @@ class TakerNumbers(Part):
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
-        self._claims: OrderedDict[ClientId, _Claims] = OrderedDict()
 
     def claim_granted(self, claim: ClientClaim, record: ClientRecord) -> None:
         """Another holder may take a client, and send up to the ceilings that it names.
@@ -76,11 +42,10 @@ class TakerNumbers(Part):
         Args:
             record: our copy, before its ceilings are raised to those.
         """
-        claims = self._claims.get(claim.client)
-        if claims is None or not claims.explains(record):
-            claims = self._claims[claim.client] = _Claims(record)
-            if len(self._claims) > _CLAIMED_CLIENTS_MAX:
-                self._claims.popitem(last=False)
+        case = self._cases.open(claim.client)
+        if case.claims is None or not _explain(case.claims, record):
+            case.claims = OthersClaims(record.epoch, {key.outbound_spi: key.ceiling for key in record.keys})
+        claims = case.claims
         ceilings = {entry.outbound_spi: entry.ceiling for entry in claim.ceilings}
         claims.open[claim.epoch.boot] = (claim.epoch, ceilings)
         for outbound_spi, ceiling in ceilings.items():
@@ -88,7 +53,8 @@ class TakerNumbers(Part):
 
     def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
         """The client did not answer the claimer, which sent it nothing."""
-        claims = self._claims.get(client)
+        case = self._cases.get(client)
+        claims = case.claims if case is not None else None
         if claims is not None and claims.open.get(epoch.boot, (None,))[0] == epoch:
             del claims.open[epoch.boot]
 
@@ -99,7 +65,7 @@ class TakerNumbers(Part):
         attempt.ranges = self.free_ranges(record)
         if len(attempt.ranges) < len(record.keys):
             if not record.is_brought:
-                self._outbox.report("no-lane", client=attempt.client, gateway=attempt.owner)
+                self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
             return False
         return True
 
@@ -117,19 +83,33 @@ class TakerNumbers(Part):
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
         """Numbers in our lanes, above all that anybody sent, by outbound SPI. Some keys may have none."""
         ranges = {}
-        claims = self._claims.get(record.client)
-        if claims is not None and not claims.explains(record):
-            del self._claims[record.client]
-            claims = None
+        case = self._cases.get(record.client)
+        if case is not None and case.claims is not None and not _explain(case.claims, record):
+            case.claims = None
+        claims = case.claims if case is not None else None
         for key in record.keys:
             counters = record.counters_of(key.outbound_spi)
-            ceiling = key.ceiling if claims is None else claims.ceiling_of(key.outbound_spi)
+            ceiling = key.ceiling if claims is None else _ceiling_by(claims, key.outbound_spi)
             above = max(ceiling, counters.sent if counters else 0)
             book = self._ledger.book((record.client, key.outbound_spi, key.creator))
             numbers = book.first_range(above)
             if numbers is not None:
                 ranges[key.outbound_spi] = numbers
         return ranges
+
+
+def _explain(claims: OthersClaims, record: ClientRecord) -> bool:
+    """False if the record has ceilings that come from no claim."""
+    return claims.epoch == record.epoch and all(
+        key.ceiling <= max(claims.known.get(key.outbound_spi, 0), claims.raised.get(key.outbound_spi, 0))
+        for key in record.keys
+    )
+
+
+def _ceiling_by(claims: OthersClaims, outbound_spi: int) -> int:
+    """The highest number that may have been sent."""
+    claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in claims.open.values())
+    return max(claims.known.get(outbound_spi, 0), *claimed, 0)
 
 
 _RAISE_WAIT_NS = 1_000_000_000
@@ -141,49 +121,51 @@ class RaisedCeilings(Part):
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
-        self._raising: dict[tuple[ClientId, int], tuple[NumberRange, int]] = {}
+        self._deadlines.on(Due.CEILING, self.use_known)
 
     def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
         """The kernel comes near its limit, or has stopped there: a new key is the way out."""
-        owned = self._owner_of(event.outbound_spi, event.destination)
-        if owned is None:
+        case = self._owner_of(event.outbound_spi, event.destination)
+        if case is None:
             return
-        record = owned.record
+        record = case.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         self._outbox.do(RekeyChild(client=record.client, state=record.state, outbound_spi=event.outbound_spi))
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
-            self._go_above(record, event.outbound_spi, ceiling, now_ns)
+            self._go_above(case, event.outbound_spi, ceiling, now_ns)
 
-    def go_above_target(self, owned: OwnedRecord, now_ns: int) -> None:
+    def go_above_target(self, case: Case, *, now_ns: int) -> None:
         """Above all numbers that the target of a planned move may have used: a range in its first lanes."""
-        record = owned.record
+        record = case.record
         for key in record.keys:
             above = max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS
-            if not self._go_above(record, key.outbound_spi, above, now_ns):
+            if not self._go_above(case, key.outbound_spi, above, now_ns):
                 # The client may not take lower numbers any more: only a new key has numbers for us.
                 self._outbox.do(
                     RekeyChild(client=record.client, state=record.state, outbound_spi=key.outbound_spi)
                 )
 
-    def check(self, *, now_ns: int) -> None:
+    def use_known(self, case: Case, now_ns: int) -> None:
         """Uses raised ceilings that every replica knows; one that does not answer is not awaited for ever."""
-        for (client, spi), (numbers, due_ns) in tuple(self._raising.items()):
-            owned = self._replicator.get(client)
-            complete = owned is not None and len(owned.acknowledged_by()) == len(owned.copies)
-            if owned is not None and not complete and now_ns < due_ns:
-                continue
-            del self._raising[(client, spi)]
-            if owned is not None:
-                self._move_numbers(owned.record, spi, numbers)
+        raising = case.installed.raising
+        if not raising:
+            return
+        is_known = len(case.owned.acknowledged_by()) == len(case.owned.copies)
+        for spi, (numbers, due_ns) in tuple(raising.items()):
+            if is_known or now_ns >= due_ns:
+                del raising[spi]
+                self._move_numbers(case.record, spi, numbers)
+        if raising:
+            self._deadlines.set(Due.CEILING, case, min(due_ns for _, due_ns in raising.values()))
+        else:
+            self._deadlines.cancel(Due.CEILING, case)
 
-    def next_deadline_ns(self) -> int | None:
-        return min(due_ns for _, due_ns in self._raising.values()) if self._raising else None
-
-    def _go_above(self, record: ClientRecord, outbound_spi: int, above: int, now_ns: int) -> bool:
-        """Lets an outbound SA go on in lanes of ours above a number, once every replica knows; False if there
-        are none."""
-        if (record.client, outbound_spi) in self._raising:
+    def _go_above(self, case: Case, outbound_spi: int, above: int, now_ns: int) -> bool:
+        """Lets an outbound SA go on in lanes of ours above a number, once every replica knows (rule J2);
+        False if there are none."""
+        record, raising = case.record, case.installed.raising or {}
+        if outbound_spi in raising:
             return True
         key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
         book = self._ledger.book((record.client, key.outbound_spi, key.creator))
@@ -192,7 +174,8 @@ class RaisedCeilings(Part):
             self._outbox.report("no-lane", client=record.client)
             return False
         self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
-        self._raising[(record.client, outbound_spi)] = (numbers, now_ns + _RAISE_WAIT_NS)
+        case.installed.raising = {**raising, outbound_spi: (numbers, now_ns + _RAISE_WAIT_NS)}
+        self._cases.note_changed(case)
         return True
 
     def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
@@ -215,14 +198,14 @@ class RaisedCeilings(Part):
             )
         )
 
-    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> OwnedRecord | None:
-        for owned in self._replicator.owned():
-            state = owned.record.state
+    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> Case | None:
+        for case in self._cases.all_ours():
+            state = case.record.state
             if any(
                 child.outbound_spi == outbound_spi and ends_of(child, state.ike_sa)[1] == destination
                 for child in state.children
             ):
-                return owned
+                return case
         return None
 
 
@@ -237,26 +220,24 @@ class PacedRekeys(Part):
         super().__init__(shared)
         self._waiting: dict[ClientId, int] = {}
         """When each is due, the first one first."""
-        self._ike_sas: dict[ClientId, int] = {}
-        """The same of IKE_SAs."""
         self._next_ns = 0
+        self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
         if self._settings.rekey_after_takeover:
             self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
 
-    def replace_keys(self, client: ClientId, *, now_ns: int) -> None:
+    def replace_keys(self, case: Case, *, now_ns: int) -> None:
         """The IKE daemon has a client from its record, and is to replace the keys that others had.
 
         One before it may have died over that. Keys without which nothing can be sent come first.
         """
-        owned = self._replicator.get(client)
-        if owned is None:
-            return
-        for outbound_spi in sorted(owned.installed.unusable):
-            self._outbox.do(RekeyChild(client=client, state=owned.record.state, outbound_spi=outbound_spi))
-        if self._replicator.keys_to_replace(owned.record):
-            self.schedule(client, now_ns=now_ns)
+        for outbound_spi in sorted(case.installed.unusable):
+            self._outbox.do(
+                RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
+            )
+        if self._replicator.keys_to_replace(case.record):
+            self.schedule(case.client, now_ns=now_ns)
 
     def cancel(self, client: ClientId) -> None:
         """Nothing is to be asked of the client now."""
@@ -264,7 +245,6 @@ class PacedRekeys(Part):
 
     def tick(self, *, now_ns: int) -> None:
         """Asks for the rekeys of at most one client."""
-        self._replace_ike_sa(now_ns)
         if not self._waiting:
             return
         client, due_ns = next(iter(self._waiting.items()))
@@ -272,38 +252,28 @@ class PacedRekeys(Part):
             return
         del self._waiting[client]
         self._next_ns = now_ns + self._settings.rekey_interval_ns
-        owned = self._replicator.get(client)
-        if owned is None:
+        case = self._cases.ours(client)
+        if case is None:
             return
-        record = owned.record
-        for outbound_spi in self._replicator.keys_to_replace(record):
-            self._outbox.do(RekeyChild(client=client, state=record.state, outbound_spi=outbound_spi))
-        if _has_old_ike_sa(owned):
-            self._ike_sas.setdefault(client, now_ns + _QUESTIONS_NS)
-
-    def _replace_ike_sa(self, now_ns: int) -> None:
-        """One that is due."""
-        client, due_ns = next(iter(self._ike_sas.items()), (None, 0))
-        if client is None or now_ns < due_ns:
-            return
-        del self._ike_sas[client]
-        owned = self._replicator.get(client)
-        if owned is None or not _has_old_ike_sa(owned):
-            return
-        if owned.ike_window is not None and owned.ike_window.has_question:
-            self._ike_sas[client] = now_ns + _QUESTIONS_NS
-        else:
-            self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
+        for outbound_spi in self._replicator.keys_to_replace(case.record):
+            self._outbox.do(RekeyChild(client=client, state=case.record.state, outbound_spi=outbound_spi))
+        if _has_old_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
 
     def next_deadline_ns(self) -> int | None:
-        child_ns = max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None
-        return earliest(child_ns, next(iter(self._ike_sas.values()), None))
+        return max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None
+
+    def _replace_ike_sa(self, case: Case, now_ns: int) -> None:
+        if not _has_old_ike_sa(case):
+            return
+        if case.has_question:
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
+        else:
+            self._outbox.do(RekeyIkeSa(client=case.client, state=case.record.state))
 
 
-def _has_old_ike_sa(owned: OwnedRecord) -> bool:
+def _has_old_ike_sa(case: Case) -> bool:
     """True for the one that a client had when it came by its ticket: that has passed in the open, and others
     can open it."""
-    taken = owned.whereabouts.taken
-    return (
-        taken is not None and taken.is_brought and taken.state.ike_sa.spis == owned.record.state.ike_sa.spis
-    )
+    taken = case.whereabouts.taken
+    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == case.ike_sa.spis

@@ -8,8 +8,8 @@ from gossipsa.core.effects import CloseWindow, RestoreClient, RouteClient, Unblo
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.record import ClientRecord
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections, has_spoken
 from gossipsa.takeover.coordinator import Coordinator
@@ -48,31 +48,31 @@ class OwnClients(Part):
 
     def changed(self, client: ClientId, state: ClientState, *, now_ns: int) -> None:
         """The IKE daemon tells of a client: all of its state."""
-        owned = self._replicator.get(client)
-        if owned is None:
-            if client in self._store or self._conflicts.is_leaving(client):
+        case = self._cases.ours(client)
+        if case is None:
+            if client in self._store or self._cases.is_leaving(client):
                 # Put into our IKE daemon by a takeover that the client has not answered, or not yet gone.
                 return
             self._connected(client, state, now_ns)
             return
-        before = owned.record
-        is_found = owned.installed.found_ns is not None and now_ns - owned.installed.found_ns < _FINDING_NS
+        before = case.record
+        is_found = case.installed.found_ns is not None and now_ns - case.installed.found_ns < _FINDING_NS
         if self._replicator.change(client, state, is_found=is_found) is None:
             return
         if has_spoken(before.state, state):
-            self._conflicts.hear(client, now_ns=now_ns)
-            self._connections.spoke(owned, now_ns=now_ns)
+            self._conflicts.hear(case, now_ns=now_ns)
+            self._connections.spoke(case, now_ns=now_ns)
         elif before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator:
             # Nobody has asked it for that: it has just connected, and charon tells of its IKE_SA first.
-            self._conflicts.hear(client, now_ns=now_ns)
-        if owned.installed.unusable and _has_replaced(owned.installed.unusable, state):
-            self._unblock(owned)
+            self._conflicts.hear(case, now_ns=now_ns)
+        if case.installed.unusable and _has_replaced(case.installed.unusable, state):
+            self._unblock(case)
         known = {key.outbound_spi for key in before.keys}
-        if any(key.outbound_spi not in known for key in owned.record.keys):
+        if any(key.outbound_spi not in known for key in case.record.keys):
             self._outbox.report("client-rekeyed", client=client)
-        if before.virtual_addresses != owned.record.virtual_addresses:
+        if before.virtual_addresses != case.record.virtual_addresses:
             # Charon tells of them after the client.
-            self._leased(owned.record)
+            self._leased(case.record)
         if _behind(before.state) != _behind(state):
             self._outbox.do(RouteClient(client=client, state=state, present=True))
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
@@ -81,11 +81,10 @@ class OwnClients(Part):
 
     def deleted(self, client: ClientId) -> None:
         """Its IKE_SA was deleted by either side."""
-        owned = self._replicator.get(client)
-        if owned is not None:
-            self._unblock(owned)
-        record = self._replicator.disown(client)
-        if record is not None:
+        case = self._cases.ours(client)
+        if case is not None:
+            self._unblock(case)
+            record = self._cases.disown(case)
             self._outbox.report("client-gone", client=client)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
@@ -97,8 +96,10 @@ class OwnClients(Part):
             if client is not None:
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
-            if self._replicator.update_counters(client, tuple(entries)):
-                self._conflicts.hear(client, now_ns=now_ns)
+            if self._replicator.update_counters(client, tuple(entries)) and (
+                case := self._cases.ours(client)
+            ):
+                self._conflicts.hear(case, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool) -> None:
         """One that died while we live has lost its clients: it gets them back from their records."""
@@ -107,53 +108,53 @@ class OwnClients(Part):
         if first or resumed:
             return
         self._coordinator.ike_daemon_began_anew()
-        self._backlog.begin(self._restore, [owned.record.client for owned in self._replicator.owned()])
+        self._backlog.begin(self._restore, [case.client for case in self._cases.all_ours()])
 
     def _restore(self, client: ClientId) -> None:
-        owned = self._replicator.get(client)
-        if owned is not None:
-            record = owned.record
+        case = self._cases.ours(client)
+        if case is not None:
+            record = case.record
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
 
     def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
         """Somebody takes us for dead."""
         for claim in message.claims:
-            owned = self._replicator.get(claim.client)
-            if owned is not None:
-                self._conflicts.hear_claim(owned, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
+            case = self._cases.ours(claim.client)
+            if case is not None:
+                self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
     def hear_close_windows(self, sender: Holder, message: CloseWindows) -> None:
         """The last numbers of clients that are ours: from the former owner, which was not dead, or from a
         replica that had their service address for a while."""
         for update in message.updates:
-            owned = self._replicator.get(update.client)
-            if owned is None:
+            case = self._cases.ours(update.client)
+            if case is None:
                 continue
-            if owned.whereabouts.former == sender:
-                owned.whereabouts.former = None
-            elif sender not in owned.copies or not self._told_addresses.moves_with_address(owned.record):
+            if case.whereabouts.former == sender:
+                case.whereabouts.former = None
+            elif sender not in case.owned.copies or not self._told_addresses.moves_with_address(case.record):
                 continue
             self._replicator.update_counters(update.client, update.counters)
             self._outbox.do(
-                CloseWindow(client=update.client, state=owned.record.state, counters=update.counters)
+                CloseWindow(client=update.client, state=case.record.state, counters=update.counters)
             )
 
     def _connected(self, client: ClientId, state: ClientState, now_ns: int) -> None:
-        owned = self._replicator.create(client, state)
+        case = self._cases.create(client, state)
         if not state.is_bare:
             # Else it may have been there before us, and have said nothing yet.
-            self._conflicts.hear(client, now_ns=now_ns)
+            self._conflicts.hear(case, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
-        self._leased(owned.record)
+        self._leased(case.record)
         # Before the client's former connection is taken out, which has the same address.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))
 
-    def _unblock(self, owned: OwnedRecord) -> None:
+    def _unblock(self, case: Case) -> None:
         """Keys of which we had no number are replaced, or gone."""
-        if owned.installed.unusable:
-            owned.installed.unusable = frozenset()
-            self._outbox.do(UnblockClient(client=owned.record.client, state=owned.record.state))
+        if case.installed.unusable:
+            case.installed.unusable = frozenset()
+            self._outbox.do(UnblockClient(client=case.client, state=case.record.state))
 
 
 def _behind(state: ClientState) -> frozenset[object]:

@@ -1,4 +1,4 @@
-"""What every part of `takeover` works with. `core/clients.py` makes the parts, and gives them their turns."""
+"""What every part that deals with clients works with. `core/clients.py` makes them, and gives them turns."""
 
 from __future__ import annotations
 
@@ -7,14 +7,16 @@ from random import Random
 
 import msgspec
 
+from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.identifiers import Holder
 from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
-from gossipsa.takeover.deadlines import Deadlines
-from gossipsa.takeover.peers import Peers, ToldAddresses
+from gossipsa.takeover.cases import Cases
+from gossipsa.takeover.notices import Notices
 
 
 class Shared(msgspec.Struct, frozen=True, kw_only=True):
@@ -24,14 +26,16 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     settings: GatewaySettings
     peers: Peers
     """The other gateways."""
+    cases: Cases
+    """What is known of each client, and being done about it."""
     replicator: Replicator
-    """The clients that are ours."""
+    """The records that are ours."""
     store: RecordStore
     """Copies of others' records."""
     ledger: LaneLedger
     told_addresses: ToldAddresses
     """Where clients are served."""
-    deadlines: Deadlines
+    notices: Notices
     outbox: Outbox
     """Takes what is to be done, said and reported."""
     random: Random
@@ -49,6 +53,8 @@ class Part:
         self._replicator = shared.replicator
         self._store = shared.store
         self._told_addresses = shared.told_addresses
-        self._deadlines = shared.deadlines
+        self._cases = shared.cases
+        self._deadlines = shared.cases.deadlines
+        self._notices = shared.notices
         self._outbox = shared.outbox
         self._entropy = shared.entropy

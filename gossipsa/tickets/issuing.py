@@ -13,13 +13,15 @@ import msgspec
 
 from gossipsa.core.effects import RekeyIkeSa, SendIke
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.timers import earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import Endpoint, GatewayName, Holder, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.replicator import Replicator
-from gossipsa.takeover.peers import Peers
+from gossipsa.takeover.case import Case
+from gossipsa.takeover.cases import Cases
 from gossipsa.tickets.datagrams import (
     EDITION_BYTES,
     NONCE_BYTES,
@@ -82,6 +84,7 @@ class TicketOffice:
         me: Holder,
         peers: Peers,
         keyring: Keyring,
+        cases: Cases,
         replicator: Replicator,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
@@ -89,6 +92,7 @@ class TicketOffice:
         self._me = me
         self._peers = peers
         self._keyring = keyring
+        self._cases = cases
         self._replicator = replicator
         self._outbox = outbox
         self._entropy = entropy
@@ -112,10 +116,10 @@ class TicketOffice:
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Perhaps a client of ours wants a ticket."""
         about = datagram.about
-        client = self._replicator.index.with_inbound_spi(about.esp_spi)
-        owned = self._replicator.get(client) if client is not None else None
-        if owned is None or owned.record.state.ike_sa.spis != about.spis:
+        case = self._cases.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
+        if case is None or case.ike_sa.spis != about.spis:
             return
+        client, owned = case.client, case.owned
         key = _channel_key_of(owned, about.esp_spi)
         fetch = open_sealed(datagram, key=key) if key is not None else None
         if key is None or not isinstance(fetch, Fetch):
@@ -125,9 +129,8 @@ class TicketOffice:
         issued, keys = self._issue(owned, fetch, version=source.address.version, now_ns=now_ns)
         answer = seal(about, issued, key=key, nonce=self._entropy(NONCE_BYTES))
         self._outbox.do(SendIke(source=destination, destination=source, data=answer))
-        client = owned.record.client
         self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
-        if _may_be_rekeyed(owned) and self._holders.take_rekey(client, now_ns=now_ns):
+        if _may_be_rekeyed(case) and self._holders.take_rekey(client, now_ns=now_ns):
             self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
 
     def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
@@ -294,10 +297,9 @@ def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
     return Issued(owner=owner, edition=b"", lifetime_s=0, places=(), reason=reason), ()
 
 
-def _may_be_rekeyed(owned: OwnedRecord) -> bool:
+def _may_be_rekeyed(case: Case) -> bool:
     """False while a client waits for an answer on its IKE_SA, or has yet to say whose it is."""
-    has_question = owned.ike_window is not None and owned.ike_window.has_question
-    return not has_question and owned.whereabouts.contest is None
+    return not case.has_question and not case.is_contested
 
 
 def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:

@@ -19,15 +19,15 @@ from __future__ import annotations
 from itertools import islice
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.moves.calls_back import CallsBack
 from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
-from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.peer_index import peer_keys
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.handover import Handovers
-from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.takeovers import Takeovers
 from gossipsa.tickets.messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
 
 _FOUND_WITHIN_NS = 20_000_000_000
@@ -42,18 +42,18 @@ class Newcomers(Part):
         self,
         shared: Shared,
         *,
-        coordinator: Coordinator,
+        takeovers: Takeovers,
         announcer: Announcer,
         conflicts: Conflicts,
         connections: Connections,
-        handovers: Handovers,
+        calls_back: CallsBack,
     ) -> None:
         super().__init__(shared)
-        self._coordinator = coordinator
+        self._takeovers = takeovers
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
-        self._handovers = handovers
+        self._calls_back = calls_back
         self._ends_ns: int | None = None
         """When there is nothing more to find."""
         self._found: dict[ClientId, None] = {}
@@ -70,16 +70,16 @@ class Newcomers(Part):
             return
         if self._ends_ns is None:
             self._ends_ns = now_ns + _FOUND_WITHIN_NS
-        owned = self._replicator.get(client)
-        if owned is not None and (now_ns < self._ends_ns or owned.record.found_ike_sa is not None):
+        case = self._cases.ours(client)
+        if case is not None and (now_ns < self._ends_ns or case.record.found_ike_sa is not None):
             self._found[client] = None
             self._tell_all(client)
 
     def came(self, client: ClientId) -> None:
         """A client is ours under a new epoch. One that was found again by its ticket has its old id, and
         whoever has it under another one may have told us before."""
-        owned = self._replicator.get(client)
-        if self._replicator.keeps_copies or owned is None or owned.installed.found_ns is None:
+        case = self._cases.ours(client)
+        if self._replicator.keeps_copies or case is None or case.installed.found_ns is None:
             return
         if client not in self._found:
             self._found[client] = None
@@ -97,23 +97,23 @@ class Newcomers(Part):
         self._found = {client: None for client in self._found if client in self._replicator}
         if self._found:
             self._untold[name] = dict(self._found)
-        for owned in self._replicator.owned():
-            if owned.record.former_owners:
+        for case in self._cases.all_ours():
+            if case.record.former_owners:
                 # Whoever lived when it came was told then.
-                self._announcer.tell(name, owned.record.client)
+                self._announcer.tell(name, case.client)
 
     def gateway_restarted(self, other: Holder, *, now_ns: int) -> None:
         """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
         have had no new IKE_SA since are called back, unless they are heard."""
-        for owned in self._replicator.owned() if not self._replicator.keeps_copies else ():
-            taken = owned.whereabouts.taken
+        for case in self._cases.all_ours() if not self._replicator.keeps_copies else ():
+            taken = case.whereabouts.taken
             if (
                 taken is not None
                 and taken.is_brought
                 and taken.owner != other.gateway
-                and taken.state.ike_sa.spis == owned.record.state.ike_sa.spis
+                and taken.state.ike_sa.spis == case.ike_sa.spis
             ):
-                self._handovers.left_to_us(owned.record.client, other, now_ns=now_ns)
+                self._calls_back.left_to_us(case.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Tells those who live, until they have heard it."""
@@ -121,8 +121,8 @@ class Newcomers(Part):
             return
         self._due_ns = now_ns + _REPEAT_NS
         for client in tuple(self._bare):
-            owned = self._replicator.get(client)
-            if owned is None or peer_keys(owned.record.state):
+            case = self._cases.ours(client)
+            if case is None or peer_keys(case.record.state):
                 del self._bare[client]
                 self._tell_all(client)
         for name, clients in tuple(self._untold.items()):
@@ -157,17 +157,17 @@ class Newcomers(Part):
         """The first of them; those that are gone are left out for good."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
-            owned = self._replicator.get(client)
-            if owned is None:
+            case = self._cases.ours(client)
+            if case is None:
                 del clients[client]
                 continue
-            state = owned.record.state
+            state = case.record.state
             peer = peer_keys(state)[:PEER_KEYS_MAX]
             if not peer:
                 self._bare[client] = None
             told.append(
                 FoundClient(
-                    version=RecordVersion.of(owned.record),
+                    version=RecordVersion.of(case.record),
                     ike_sa=state.ike_sa.spis,
                     next_message_id=state.ike_sa.message_id_initiator,
                     peer=peer,
@@ -180,37 +180,37 @@ class Newcomers(Part):
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
             return
-        self._coordinator.leave_called_to(record.client, sender.gateway, found.version)
-        self._coordinator.drop_copy(record.client, record.epoch, now_ns=now_ns)
+        self._takeovers.leave_to_twin(record.client, sender.gateway, found.version)
+        self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
         """Perhaps we have the client too."""
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)
         for client in dict.fromkeys((*(() if same is None else (same,)), *index.with_any_key(found.peer))):
-            owned = self._replicator.get(client)
-            if owned is None or client == other:
+            case = self._cases.ours(client)
+            if case is None or client == other:
                 continue
             is_same = client == same
             if not is_same and (
-                not _may_be_one(owned, found.peer) or self._connections.may_both_live(owned, other)
+                not _may_be_one(case, found.peer) or self._connections.may_both_live(case, other)
             ):
                 continue
-            ike_sa = owned.record.state.ike_sa
+            ike_sa = case.ike_sa
             if is_same and (found.next_message_id, found.version.epoch) < (
                 ike_sa.message_id_initiator,
-                owned.record.epoch,
+                case.record.epoch,
             ):
                 # Each side takes a message ID once: the gateway that asked the client more had it later.
                 self._untold.setdefault(sender.gateway, {})[client] = None
                 self._due_ns = now_ns
                 continue
-            epoch = Epoch.above(owned.record.epoch.counter, sender.boot)
+            epoch = Epoch.above(case.record.epoch.counter, sender.boot)
             rival = Rival(sender.gateway, epoch, connection=found.version, is_same=is_same)
-            self._conflicts.meet(owned, rival, now_ns=now_ns)
+            self._conflicts.meet(case, rival, now_ns=now_ns)
 
 
-def _may_be_one(owned: OwnedRecord, peer: tuple[bytes, ...]) -> bool:
+def _may_be_one(case: Case, peer: tuple[bytes, ...]) -> bool:
     """See `peer_index.may_be_one`."""
-    keys, others = set(peer_keys(owned.record.state)), set(peer)
+    keys, others = set(peer_keys(case.record.state)), set(peer)
     return keys <= others or others <= keys

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from gossipsa.core.effects import SendIke
 from gossipsa.core.inputs import Input
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.timers import Timers
 from gossipsa.doors.knock import Knock
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName, Holder
@@ -31,7 +32,6 @@ from gossipsa.replication.record import BROUGHT, ClientRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
 from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.peers import Peers
 from gossipsa.tickets.datagrams import (
     COOKIE_BYTES,
     BringTicket,
@@ -176,7 +176,7 @@ class BroughtTickets:
         for client in self._brought:
             kept = self._store.peek(client)
             if kept is not None and kept.sequence == BROUGHT:
-                self._coordinator.drop_copy(client, kept.epoch, now_ns=now_ns)
+                self._coordinator.takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
         self._brought.clear()
 
     # What clients say

@@ -6,12 +6,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
+from gossipsa.takeover.cases import Cases
 from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.peers import Peers
 from gossipsa.tickets.datagrams import Fetch, Resume, StandBy, open_clear
 from gossipsa.tickets.given_keys import KEY_LIFE_NS, GivenKeys
 from gossipsa.tickets.issuing import TicketOffice
@@ -39,6 +40,7 @@ class Tickets:
         given_keys: GivenKeys,
         standing_by: StandingBy,
         store: RecordStore,
+        cases: Cases,
         replicator: Replicator,
         coordinator: Coordinator,
         outbox: Outbox,
@@ -49,7 +51,13 @@ class Tickets:
         self._standing_by = standing_by
         self._outbox = outbox
         self._office = TicketOffice(
-            me=me, peers=peers, keyring=keyring, replicator=replicator, outbox=outbox, entropy=entropy
+            me=me,
+            peers=peers,
+            keyring=keyring,
+            cases=cases,
+            replicator=replicator,
+            outbox=outbox,
+            entropy=entropy,
         )
         self._brought = BroughtTickets(
             me=me,

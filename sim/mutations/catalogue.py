@@ -6,20 +6,24 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+from gossipsa.calls import redirect
 from gossipsa.core.effects import Effect
 from gossipsa.core.gateway import Gateway
 from gossipsa.identifiers import Epoch
 from gossipsa.ikev2.message import seal_message
 from gossipsa.ipsec.lanes import ALL_LANES, LaneBook
+from gossipsa.message_ids.used import UsedMessageIds
+from gossipsa.message_ids.windows import IkeWindows
 from gossipsa.replication.owned_index import OwnedIndex
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
-from gossipsa.takeover import conflict, redirect
+from gossipsa.takeover import conflict
+from gossipsa.takeover.case import Case
+from gossipsa.takeover.claims import Claims
 from gossipsa.takeover.conflict import Conflicts
-from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.dead_gateways import LeftGateways
-from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
+from gossipsa.takeover.notices import Notices
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.states import Event, State
 from gossipsa.takeover.takeovers import Takeovers
@@ -82,19 +86,19 @@ def _keep_old_keys(store: RecordStore, copy: Any) -> ClientRecord | None:
     return None if is_rekeyed else _PUT(store, copy)
 
 
-def _claim_without_asking(takeovers: Takeovers, attempt: Any, now_ns: int) -> None:
-    record = takeovers._store.get(attempt.client)
+def _claim_without_asking(claims: Claims, case: Case, now_ns: int) -> None:
+    attempt, record = case.attempt, claims._store.get(case.client)
     assert record is not None
-    attempt.epoch = Epoch(record.epoch.counter + 1, takeovers._me.boot)
-    attempt.ranges = takeovers._numbers.free_ranges(record)
-    takeovers.fire(attempt, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
+    attempt.epoch = Epoch(record.epoch.counter + 1, claims._me.boot)
+    attempt.ranges = claims._numbers.free_ranges(record)
+    claims._cases.fire(case, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
 
 
-def _redirect_and_take(takeovers: Takeovers, attempt: Any, now_ns: int) -> None:
-    _SEND_REDIRECT(takeovers, attempt, now_ns)
-    if attempt.state is State.REDIRECTING and attempt.redirect is not None:
-        attempt.redirect.answered_message_id = attempt.redirect._message_ids[0]
-        takeovers.fire(attempt, Event.ANSWERED, now_ns=now_ns)
+def _redirect_and_take(takeovers: Takeovers, case: Case, now_ns: int) -> None:
+    _SEND_REDIRECT(takeovers, case, now_ns)
+    if case.state is State.REDIRECTING and (sent := case.attempt.redirect) is not None:
+        sent.answered_message_id = sent._message_ids[0]
+        takeovers._cases.fire(case, Event.ANSWERED, now_ns=now_ns)
 
 
 def _place_once(replicator: Replicator, shards: Any, *, alive: Any, **more: Any) -> int:
@@ -217,10 +221,10 @@ MUTATIONS = (
         checker="MovedOncePerFailure",
         plant=lambda: both(
             both(
-                patched(Takeovers, "_claim", _claim_without_asking),
+                patched(Claims, "_claim", _claim_without_asking),
                 patched(Turns, "wait_ns", lambda *_: 0),
             ),
-            patched(Coordinator, "superseded", lambda *_, **__: False),
+            patched(Takeovers, "superseded", lambda *_, **__: False),
         ),
     ),
     Mutation(
@@ -302,7 +306,7 @@ MUTATIONS = (
         checker="Convergence",
         plant=lambda: both(
             patched(conflict, "obeyed_later", lambda *_: None),
-            patched(Coordinator, "leave_to", lambda *_: None),
+            patched(Notices, "leave_to", lambda *_: None),
         ),
         first_seed=6,
     ),

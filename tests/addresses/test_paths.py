@@ -6,10 +6,10 @@ from random import Random
 import pytest
 
 from gossipsa.addresses.paths import OPEN_NS, Paths
+from gossipsa.calls.redirect import Redirect
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import peek_header
-from gossipsa.takeover.redirect import Redirect
 from tests.client_states import make_client_state
 
 SERVICE = Endpoint(ip_address("198.51.100.1"), 4500)

@@ -16,12 +16,15 @@ from rich.table import Table
 _REPOSITORY = Path(__file__).parents[2]
 _PARTS = (
     "addresses",
+    "calls",
     "core",
     "ikev2",
     "ipsec",
     "leases",
     "mesh",
+    "message_ids",
     "movability",
+    "moves",
     "replication",
     "restart",
     "swim",

@@ -8,6 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.calls.redirect import Redirect
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.daemon.client_parts import client_routes, inbound_id, outbound_id
 from gossipsa.identifiers import Endpoint
@@ -18,7 +19,6 @@ from gossipsa.ipsec.security_association import MOBILITY_HEADER, ClientState, Ip
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from gossipsa.kernel.backend import SaId
 from gossipsa.kernel.client_sas import client_sas
-from gossipsa.takeover.redirect import Redirect
 from tests.client_states import make_client_state
 
 HOME_AGENT = IPv6Address("2001:db8:9::101")

@@ -25,13 +25,13 @@ from gossipsa.ipsec.traffic_selector import (
     encode_traffic_selectors,
 )
 from gossipsa.ipsec.transforms import EncryptionTransform
-from gossipsa.takeover.ike_window import IkeWindows
-from gossipsa.takeover.unheard_calls import StrayClients
+from gossipsa.message_ids.windows import IkeWindows
+from gossipsa.moves.stray_clients import StrayClients
 from tests.client_states import make_child
 from tests.fuzz.target import Target, name_of
-from tests.takeover.test_expected_requests import CLIENT, EXPECTED, Taker, request
-from tests.takeover.test_lost_requests import SPOKE_NS, Restart
-from tests.takeover.test_stray_clients import Keeper
+from tests.message_ids.test_expected_requests import EXPECTED, Taker, request
+from tests.message_ids.test_lost_requests import SPOKE_NS, Restart
+from tests.moves.test_stray_clients import Keeper
 from tests.vectors.strongswan_capture import captured_packets
 from tests.vectors.strongswan_keys import children, ike_keys
 
@@ -92,12 +92,12 @@ def _messages_of_clients() -> Iterator[Target]:
     taker, keeper, restart = Taker(), Keeper(), Restart()
 
     def hear_at_taker(data: bytes) -> None:
-        taker.windows.has(CLIENT)
+        taker.windows.has(taker.case)
         taker.hear(data, data)
         # From two places in turn: one at which the client is known already is not looked at.
         known = taker.state.ike_sa.remote
         for source in (Endpoint(known.address, known.port + 1), known):
-            taker.windows.hear_from(CLIENT, peek_header(data), data, source, now_ns=SPOKE_NS)
+            taker.windows.hear_from(taker.case, peek_header(data), data, source, now_ns=SPOKE_NS)
 
     def hear_at_keeper(data: bytes) -> None:
         keeper.hear_data(data)
@@ -105,8 +105,8 @@ def _messages_of_clients() -> Iterator[Target]:
         keeper.outbox.messages.clear()
 
     def hear_after_restart(data: bytes) -> None:
-        restart.windows.restoring(CLIENT, restart.state)
-        restart.windows.hear(CLIENT, peek_header(data), data, now_ns=SPOKE_NS)
+        restart.windows.restoring(restart.owner.case, restart.state.ike_sa)
+        restart.windows.hear(restart.owner.case, peek_header(data), data, now_ns=SPOKE_NS)
 
     for name, run, ike_sa, is_response, hears in (
         ("ike-ahead", hear_at_taker, taker.state.ike_sa, False, (IkeWindows.hear, IkeWindows.hear_from)),

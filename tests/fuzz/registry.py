@@ -47,6 +47,6 @@ NOT_DECODERS = {
     "gossipsa.kernel.xfrm.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
     "gossipsa.kernel.xfrm.uapi:_AlgorithmField.decode_from": "used by tests to read back",
     "gossipsa.addresses.paths:Paths.hear": "looks at a message as `ike-sign-of-life` does",
-    "gossipsa.takeover.redirect:Redirect.hear": "opens by `open_message`, and never raises",
+    "gossipsa.calls.redirect:Redirect.hear": "opens by `open_message`, and never raises",
 }
 """Functions that the search finds, with the reason why no target runs them."""

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from gossipsa.core.effects import Report
 from gossipsa.core.inputs import ClientChanged
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import Identity
@@ -18,7 +19,6 @@ from gossipsa.leases.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.messages import HoldAddresses
-from gossipsa.takeover.peers import Peers
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.planning import OWNER, mesh_with_clients
 from tests.bench.state.planning import TAKER as TAKER_OF_ALL

@@ -8,6 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.calls.redirect import with_endpoints
 from gossipsa.core.effects import CheckClients
 from gossipsa.core.inputs import ClientsChecked
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
@@ -16,7 +17,6 @@ from gossipsa.movability.fitness import Fitness
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.record import ClientRecord, KeyNumbers
-from gossipsa.takeover.redirect import with_endpoints
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 from tests.takeover.shared import make_shared
 

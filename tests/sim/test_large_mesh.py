@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.replication.recall import ASKED_MAX
-from gossipsa.takeover import kept_records
+from gossipsa.restart import returns
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import SECOND_NS
@@ -18,7 +18,7 @@ CLIENTS_EACH = 4
 def test_restarted_gateway_gets_its_records_without_asking(
     at_once: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(kept_records, "_RETURNED_AT_ONCE", at_once)
+    monkeypatch.setattr(returns, "_RETURNED_AT_ONCE", at_once)
     cluster = Cluster(ClusterSettings(gateways=GATEWAYS, clients=CLIENTS_EACH * GATEWAYS), seed=1)
     faults = Faults(cluster)
     cluster.start()

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from random import Random
 
+from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings, ReplicationSettings
 from gossipsa.identifiers import Holder, IpAddress
 from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.store import RecordStore
 from gossipsa.swim.settings import LAN
-from gossipsa.takeover.deadlines import Deadlines
+from gossipsa.takeover.cases import Cases
+from gossipsa.takeover.notices import Notices
 from gossipsa.takeover.part import Shared
-from gossipsa.takeover.peers import Peers, ToldAddresses
 from tests.client_states import GATEWAY
 
 
@@ -30,6 +32,7 @@ def make_shared(
     ledger = LaneLedger()
     if replicator is None:
         replicator = Replicator(me=me, settings=ReplicationSettings(), ledger=ledger)
+    outbox = Outbox() if outbox is None else outbox
     return Shared(
         me=me,
         settings=settings,
@@ -38,8 +41,9 @@ def make_shared(
         store=RecordStore(ledger),
         ledger=ledger,
         told_addresses=ToldAddresses(me=me.gateway, own=own, peers=peers),
-        deadlines=Deadlines(),
-        outbox=Outbox() if outbox is None else outbox,
+        cases=Cases(replicator),
+        notices=Notices(peers=peers, outbox=outbox),
+        outbox=outbox,
         random=Random(1),
         entropy=Random(2).randbytes,
     )

@@ -3,37 +3,37 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from enum import Enum
 from pathlib import Path
-from typing import Any
 
-from gossipsa.takeover.states import HANDOVER_TRANSITIONS, TRANSITIONS
+from gossipsa.core import joint_rules
+from gossipsa.takeover.states import TRANSITIONS
 
 PAGE = Path(__file__).parents[2] / "docs" / "architecture.md"
-_TABLES: Mapping[str, Mapping[Any, Mapping[Any, Enum]]] = {
-    "takeover": TRANSITIONS,
-    "handover": HANDOVER_TRANSITIONS,
-}
 
 
 def with_tables(page: str) -> str:
     """The page, with its tables as the code has them."""
-    for name, transitions in _TABLES.items():
-        pattern = rf"(<!-- {name} -->\n).*?(<!-- end -->)"
-        page, count = re.subn(pattern, rf"\g<1>{_table(transitions)}\g<2>", page, flags=re.DOTALL)
+    for name, table in (("states", _table()), ("joint rules", _joint_rules())):
+        page, count = re.subn(
+            rf"(<!-- {name} -->\n).*?(<!-- end -->)", rf"\g<1>{table}\g<2>", page, flags=re.DOTALL
+        )
         assert count == 1, name
     return page
 
 
-def _table(transitions: Mapping[Any, Mapping[Any, Enum]]) -> str:
-    lines = ["| step | what happens, and the next step |", "|---|---|"]
-    for state, events in transitions.items():
+def _joint_rules() -> str:
+    rules = re.findall(r"^\s*(J\d+)  (.*)$", joint_rules.__doc__, flags=re.MULTILINE)
+    return "| rule | |\n|---|---|\n" + "".join(f"| {name} | {text} |\n" for name, text in rules)
+
+
+def _table() -> str:
+    lines = ["| state | what happens, and the next state |", "|---|---|"]
+    for state, events in TRANSITIONS.items():
         following: dict[str, list[str]] = {}
         for event, after in events.items():
             following.setdefault(after.value, []).append(event.value)
         ways = "; ".join(f"{', '.join(names)} → **{after}**" for after, names in following.items())
-        lines.append(f"| {state.value} | {ways or 'the end'} |")
+        lines.append(f"| {state.value} | {ways} |")
     return "\n".join(lines) + "\n"
 
 

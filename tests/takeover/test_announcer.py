@@ -7,7 +7,7 @@ from random import Random
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
 from gossipsa.replication.messages import AcknowledgeRecords, PutRecords, RecordVersion
 from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.takeover.news import Announcer
+from gossipsa.takeover.announcer import Announcer
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

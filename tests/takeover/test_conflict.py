@@ -8,20 +8,20 @@ import msgspec
 import pytest
 
 from gossipsa.core.effects import RemoveClient, Report
-from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.message_ids.used import UsedMessageIds
+from gossipsa.message_ids.windows import IkeWindows
 from gossipsa.replication.messages import CounterUpdate, RecordVersion
-from gossipsa.replication.owned_record import OwnedRecord, Rival
+from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.sent_request import SentRequest
-from gossipsa.takeover.conflict import Conflicts
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.ike_window import IkeWindows, UsedMessageIds
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.case import Rival
+from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
+from gossipsa.takeover.installing import Removals
 from gossipsa.takeover.messages import AnnounceOwnership, AnswerOffers, CloseWindows, OfferOutcome, Ownership
-from gossipsa.takeover.news import Announcer
 from gossipsa.takeover.numbers import PacedRekeys
-from gossipsa.takeover.unheard_calls import FRESH_NS, PATIENCE_NS, RECENT_NS, CalledOwners
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 
@@ -67,28 +67,18 @@ class Owner:
         state = make_client_state(Random(1), message_id_initiator=3)
         shared = self.shared = make_shared(ME, peers=AllLive(), own=(state.ike_sa.local.address,))
         self.outbox, self.replicator = shared.outbox, shared.replicator
-        self.deadlines = shared.deadlines
+        self.cases, self.deadlines = shared.cases, shared.cases.deadlines
         self.announcer = Announcer(shared)
         self.rekeys = PacedRekeys(shared)
+        self.removals = Removals(shared)
         self.used_message_ids = UsedMessageIds(shared)
         self.ike_windows = IkeWindows(shared, used_message_ids=self.used_message_ids)
-        self.coordinator = Coordinator(
-            shared,
-            called_owners=CalledOwners(outbox=self.outbox, earlier=()),
-            open_doors=OpenDoors(
-                store=shared.store,
-                replicator=self.replicator,
-                takers=shared.told_addresses.of_takers,
-                outbox=self.outbox,
-            ),
-            used_message_ids=self.used_message_ids,
-        )
         self.spis = state.ike_sa.spis
         self.conflicts = Conflicts(
-            shared, coordinator=self.coordinator, announcer=self.announcer, rekeys=self.rekeys
+            shared, announcer=self.announcer, rekeys=self.rekeys, removals=self.removals
         )
-        self.replicator.create(CLIENT, state)
-        self.conflicts.hear(CLIENT, now_ns=SPOKE_NS)
+        self.case = self.cases.create(CLIENT, state)
+        self.conflicts.hear(self.case, now_ns=SPOKE_NS)
 
     def owned(self) -> OwnedRecord:
         owned = self.replicator.get(CLIENT)
@@ -96,7 +86,7 @@ class Owner:
         return owned
 
     def meet(self, now_ns: int, rival: Rival = RIVAL) -> bool:
-        return self.conflicts.meet(self.owned(), rival, now_ns=now_ns)
+        return self.conflicts.meet(self.case, rival, now_ns=now_ns)
 
     def redirect(self, message_id: int) -> SentRequest:
         return SentRequest(spis=self.spis, message_id=message_id)
@@ -104,13 +94,13 @@ class Owner:
     def came_by(self, *, message_id: int) -> None:
         """The client is here since it answered that request."""
         record = msgspec.structs.replace(self.owned().record, last_redirect=self.redirect(message_id))
-        self.replicator.own(record)
+        self.cases.own(record)
 
     def rival(self, *, message_id: int) -> Rival:
         return msgspec.structs.replace(RIVAL, obeyed=self.redirect(message_id + 1))
 
     def flush(self) -> None:
-        self.coordinator.finish(now_ns=SPOKE_NS)
+        self.shared.notices.send()
 
     def reported(self) -> list[str]:
         return [effect.event for effect in self.outbox.effects if isinstance(effect, Report)]
@@ -157,8 +147,7 @@ def test_silent_client_that_connected_twice_is_asked_before_it_is_given_up(owner
     connection = RecordVersion(client=ClientId(bytes([1]) * 16), epoch=RIVAL.epoch, sequence=1)
     rival = msgspec.structs.replace(RIVAL, connection=connection)
     assert not owner.meet(SPOKE_NS + RECENT_NS + 1, rival)
-    assert owner.conflicts.take_silent() == {CLIENT: rival}
-    assert owner.conflicts.take_silent() == {}
+    assert owner.case.whereabouts.to_ask == rival
     assert CLIENT in owner.replicator
 
 
@@ -172,9 +161,9 @@ def test_client_that_the_rival_leaves_to_us_stays(owner: Owner) -> None:
 
 def test_client_that_is_being_taken_out_is_leaving_until_it_is_gone(owner: Owner) -> None:
     owner.meet(SPOKE_NS + RECENT_NS + 1)
-    assert owner.conflicts.is_leaving(CLIENT)
-    owner.conflicts.removed(CLIENT, ())
-    assert not owner.conflicts.is_leaving(CLIENT)
+    assert owner.case.is_leaving
+    owner.removals.removed(CLIENT, ())
+    assert not owner.case.is_leaving
 
 
 def test_gateway_that_yields_tells_the_last_numbers_that_it_received(owner: Owner) -> None:
@@ -183,17 +172,17 @@ def test_gateway_that_yields_tells_the_last_numbers_that_it_received(owner: Owne
     counters = (
         SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=5, received=99),
     )
-    owner.conflicts.removed(CLIENT, counters)
+    owner.removals.removed(CLIENT, counters)
     update = CounterUpdate(client=CLIENT, epoch=RIVAL.epoch, counters=counters)
     assert owner.outbox.messages == [(OTHER, CloseWindows(updates=(update,)))]
 
 
 def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(owner: Owner) -> None:
-    owner.owned().installed.in_use = {7: NumberRange(1 << 30, 2 << 30)}
+    owner.owned().in_use = {7: NumberRange(1 << 30, 2 << 30)}
     assert not owner.meet(SPOKE_NS)
-    owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch == Epoch(RIVAL.epoch.counter + 1, ME.boot)
-    assert owner.owned().installed.in_use == {7: NumberRange(1 << 30, 2 << 30)}
+    assert owner.owned().in_use == {7: NumberRange(1 << 30, 2 << 30)}
     assert owner.reported() == ["owner-contested", "owner-asserted"]
     assert owner.deadlines.next_deadline_ns() is None
     assert owner.rekeys.next_deadline_ns() is not None
@@ -202,13 +191,13 @@ def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(ow
 def test_rival_that_dies_before_it_is_told_is_told_when_it_starts_anew(owner: Owner) -> None:
     """It may have taken the client, and its IKE daemon may have it still: it gets the record back."""
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.former_owners == (OTHER,)
 
 
 def test_rival_is_told_of_the_assertion(owner: Owner) -> None:
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
     owner.announcer.flush(now_ns=SPOKE_NS + FRESH_NS)
     ownership = Ownership.of(owner.owned().record)
     assert owner.outbox.messages == [(OTHER, AnnounceOwnership(ownerships=(ownership,)))]
@@ -216,7 +205,7 @@ def test_rival_is_told_of_the_assertion(owner: Owner) -> None:
 
 def test_word_that_may_be_older_than_the_conflict_settles_nothing(owner: Owner) -> None:
     owner.meet(SPOKE_NS)
-    owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS - 1)
+    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS - 1)
     assert owner.reported() == ["owner-contested"]
 
 
@@ -236,7 +225,7 @@ def test_repeated_news_of_a_rival_do_not_prolong_the_wait_and_the_highest_epoch_
     for rival, now_ns in ((RIVAL, SPOKE_NS), (higher, SPOKE_NS + 10), (RIVAL, SPOKE_NS + 20)):
         assert not owner.meet(now_ns, rival)
     assert owner.deadlines.next_deadline_ns() == SPOKE_NS + PATIENCE_NS
-    owner.conflicts.hear(CLIENT, now_ns=SPOKE_NS + FRESH_NS)
+    owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch.counter == 9
 
 
@@ -248,7 +237,7 @@ def test_claim_of_a_client_that_is_heard_is_answered_with_a_higher_epoch(
 ) -> None:
     now_ns = SPOKE_NS + (0 if heard else RECENT_NS + 1)
     claim = Rival(OTHER, Epoch(claimed, ME.boot))
-    owner.conflicts.hear_claim(owner.owned(), claim, now_ns=now_ns)
+    owner.conflicts.hear_claim(owner.case, claim, now_ns=now_ns)
     assert owner.owned().record.epoch.counter == counter
     owner.announcer.flush(now_ns=now_ns)
     assert [to for to, _ in owner.outbox.messages] == [OTHER]

@@ -8,13 +8,13 @@ import msgspec
 import pytest
 
 from gossipsa.core.timers import Backlog
+from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.messages import RecordVersion
+from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS
 from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.handover import Handovers
-from gossipsa.takeover.numbers import RaisedCeilings
+from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.own_clients import OwnClients
-from gossipsa.takeover.unheard_calls import FRESH_NS, PATIENCE_NS
 from tests.client_states import make_client_state
 from tests.takeover.test_conflict import CLIENT, RIVAL, SPOKE_NS, Owner
 
@@ -26,7 +26,7 @@ def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked(
     rival = msgspec.structs.replace(RIVAL, connection=connection, is_same=True)
     assert not owner.meet(SPOKE_NS, rival)
     owner.deadlines.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
-    assert owner.conflicts.take_silent() == {}
+    assert owner.case.whereabouts.to_ask is None
     assert CLIENT not in owner.replicator
 
 
@@ -34,18 +34,29 @@ def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked(
 def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked_for(asked, is_heard):
     """Charon tells of the IKE_SA first, of one that connects as of one that is found and rekeyed."""
     owner = Owner()
-    shared, parts = owner.shared, {"coordinator": owner.coordinator, "conflicts": owner.conflicts}
-    handovers = Handovers(
+    shared, conflicts = owner.shared, owner.conflicts
+    coordinator = Coordinator(
         shared,
-        conflicts=owner.conflicts,
-        used_message_ids=owner.used_message_ids,
-        go_above=RaisedCeilings(shared).go_above_target,
+        announcer=owner.announcer,
+        calls_client_of=lambda _: None,
+        open_doors=OpenDoors(
+            store=shared.store,
+            replicator=owner.replicator,
+            takers=shared.told_addresses.of_takers,
+            outbox=owner.outbox,
+        ),
     )
-    connections = Connections(shared, handovers=handovers, **parts)
-    own = OwnClients(shared, connections=connections, leased=lambda _: None, backlog=Backlog(), **parts)
+    own = OwnClients(
+        shared,
+        coordinator=coordinator,
+        conflicts=conflicts,
+        connections=Connections(shared, takeovers=coordinator.takeovers, conflicts=conflicts),
+        leased=lambda _: None,
+        backlog=Backlog(),
+    )
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
-    whereabouts = owner.replicator.get(client).whereabouts
+    whereabouts = owner.cases.ours(client).whereabouts
     assert whereabouts.heard_ns is None
     own.changed(client, state, now_ns=SPOKE_NS)
     assert (whereabouts.heard_ns == SPOKE_NS) == is_heard

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from gossipsa.identifiers import ClientId
-from gossipsa.takeover.states import InstallQueue
+from gossipsa.takeover.turns import InstallQueue
 
 CLIENTS = [ClientId(bytes([number]) * 16) for number in range(8)]
 _clients = st.sampled_from(CLIENTS)

@@ -8,7 +8,7 @@ from gossipsa.core.effects import ActivateClient, Effect, InstallClient, SendIke
 from gossipsa.core.inputs import ClientInstalled, IkeReceived
 from tests.bench.state.linked_cores import LinkedCores
 from tests.bench.state.planning import OWNER, TAKER, mesh_with_clients
-from tests.takeover.test_redirect import Client
+from tests.calls.test_redirect import Client
 
 _S = 1_000_000_000
 

@@ -11,8 +11,8 @@ from gossipsa.core.inputs import ClientActivated, ClientInstalled, ClientRemoved
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import SaCounters
 from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients
-from tests.takeover.test_expected_requests import request
-from tests.takeover.test_redirect import Client
+from tests.calls.test_redirect import Client
+from tests.message_ids.test_expected_requests import request
 
 _S = 1_000_000_000
 ELSEWHERE = Endpoint(IPv4Address("172.16.5.6"), 33_445)

@@ -21,12 +21,12 @@ def test_every_file_that_the_page_names_exists() -> None:
 
 
 def test_every_rule_that_the_code_cites_is_on_the_page() -> None:
-    rules = set(re.findall(r"^\| (R\d+) \|", PAGE.read_text(), flags=re.MULTILINE))
+    rules = set(re.findall(r"^\| ([JR]\d+) \|", PAGE.read_text(), flags=re.MULTILINE))
     sources = [*(ROOT / "gossipsa").rglob("*.py"), ROOT / "formal" / "takeover.pml"]
     cited = {
         rule
         for path in sources
-        for words in re.findall(r"\b[Rr]ules? (R\d+(?:, R\d+)*)", path.read_text())
+        for words in re.findall(r"\b[Rr]ules? ([JR]\d+(?:, [JR]\d+)*)", path.read_text())
         for rule in words.split(", ")
     }
     assert cited

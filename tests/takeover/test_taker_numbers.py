@@ -10,9 +10,9 @@ import pytest
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
 from gossipsa.replication.record import ClientRecord, KeyNumbers
+from gossipsa.takeover.case import Attempt
 from gossipsa.takeover.messages import CeilingClaim, ClientClaim
 from gossipsa.takeover.numbers import TakerNumbers
-from gossipsa.takeover.states import Attempt
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive
@@ -53,7 +53,7 @@ class Taker:
         return self.attempt.ranges[self.spi]
 
     def grant(self, claim: ClientClaim) -> None:
-        """As `ClaimsOfOthers` does."""
+        """As `Claims` does."""
         self.numbers.claim_granted(claim, self.record)
         self.attempt.promised = max(self.attempt.promised, claim.epoch)
         self.record = self.record.with_ceilings({self.spi: claim.ceilings[0].ceiling})

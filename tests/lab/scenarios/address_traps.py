@@ -13,7 +13,7 @@ from unittest import mock
 
 from gossipsa.address_means import host
 from gossipsa.addresses.paths import Paths
-from gossipsa.takeover.handover import Handovers
+from gossipsa.moves.calls_back import CallsBack
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -100,7 +100,7 @@ def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any
         lab.power_on("b", without_power=("c",))
         return lab.timeline.set_origin("b", "is back")
 
-    with contextlib.nullcontext() if is_mended else mock.patch.object(Handovers, "left_to_us"):
+    with contextlib.nullcontext() if is_mended else mock.patch.object(CallsBack, "left_to_us"):
         return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.identifiers import ClientId, GatewayName, Holder
-from gossipsa.takeover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
+from gossipsa.moves.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from tests.replication.test_amendments import settled
 from tests.replication.test_replicator import OWNER, B, C, client_id
 from tests.takeover.shared import make_shared
@@ -31,7 +31,7 @@ class OnlyLast:
         self.asked += 1
         return client not in self.begun and client >= client_id(CLIENTS - 10)
 
-    def begin(self, client: ClientId, target: Holder) -> None:
+    def begin(self, client: ClientId, target: Holder, *, now_ns: int) -> None:
         self.begun.append(client)
 
 

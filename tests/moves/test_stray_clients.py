@@ -10,14 +10,14 @@ import pytest
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
+from gossipsa.moves.stray_clients import StrayClients
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.messages import AnswerOffers, OfferAnswer, OfferOutcome
-from gossipsa.takeover.unheard_calls import StrayClients
 from tests.client_states import make_client_state
+from tests.message_ids.test_expected_requests import EXPECTED, request, with_expected
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, AllLive
-from tests.takeover.test_expected_requests import EXPECTED, request, with_expected
 
 ELSEWHERE = Endpoint(IPv4Address("172.16.5.6"), 33_445)
 

@@ -45,13 +45,14 @@ class Taker:
         self.outbox, self.replicator = owner.outbox, owner.replicator
         self.state = with_expected(owner.owned().record.state, EXPECTED)
         self.replicator.change(CLIENT, self.state)
+        self.cases, self.case = owner.cases, owner.case
         self.windows, self.deadlines = owner.ike_windows, owner.deadlines
-        self.windows.has(CLIENT)
+        self.windows.has(self.case)
         self.now_ns = 10**9
 
     def hear(self, *messages: bytes) -> None:
         for message in messages:
-            self.windows.hear(CLIENT, peek_header(message), message, now_ns=self.now_ns)
+            self.windows.hear(self.case, peek_header(message), message, now_ns=self.now_ns)
 
     def told(self, *, after_ns: int = 250_000_000) -> list[Effect]:
         """What the IKE daemon is told some time later, reports left out."""
@@ -119,7 +120,7 @@ def test_ike_daemon_that_waits_for_an_answer_is_told_later(taker: Taker) -> None
 def test_ike_daemon_that_is_about_to_ask_is_told_later(taker: Taker) -> None:
     taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
     taker.now_ns += 150_000_000
-    taker.windows.asks(CLIENT, now_ns=taker.now_ns)
+    taker.windows.asks(taker.case, now_ns=taker.now_ns)
     assert taker.told(after_ns=100_000_000) == []
     assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
 
@@ -141,16 +142,14 @@ def test_forged_request_changes_nothing(taker: Taker) -> None:
 def test_client_whose_requests_were_taken_may_be_ahead_later(taker: Taker) -> None:
     """A gateway that stood still finds a request that waited for it, and answers."""
     taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
-    taker.windows.changed(CLIENT, now_ns=taker.now_ns)
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
     taker.hear(request(taker.state.ike_sa, EXPECTED + 2))
     assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
 
 
 def test_client_that_the_ike_daemon_has_by_itself_may_be_ahead(taker: Taker) -> None:
     """Another gateway, that took ours for dead, had it for a moment and answered it."""
-    owned = taker.replicator.get(CLIENT)
-    assert owned is not None
-    owned.ike_window = None
+    taker.case.ike_window = None
     taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
     assert taker.told() == []
     assert taker.told(after_ns=10**9) == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
@@ -158,14 +157,14 @@ def test_client_that_the_ike_daemon_has_by_itself_may_be_ahead(taker: Taker) -> 
 
 def test_answer_that_the_ike_daemon_gave_is_repeated_by_it(taker: Taker) -> None:
     taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
-    taker.windows.changed(CLIENT, now_ns=taker.now_ns)
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
     taker.hear(request(taker.state.ike_sa, EXPECTED))
     assert taker.told() == []
 
 
 def test_client_that_went_elsewhere_is_nobody_to_wait_for(taker: Taker) -> None:
-    taker.replicator.disown(CLIENT)
     taker.hear(*[request(taker.state.ike_sa, EXPECTED + 1)] * 3)
+    taker.cases.disown(taker.case)
     assert taker.told() == []
 
 
@@ -178,7 +177,7 @@ def test_ike_daemon_that_was_told_replaces_the_keys_that_others_had(taker: Taker
     taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
     assert taker.told() != []
     taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 2))
-    taker.windows.changed(CLIENT, now_ns=taker.now_ns)
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
     assert [each.outbound_spi for each in taker.outbox.effects if isinstance(each, RekeyChild)] == [
         key.outbound_spi for key in keys
     ]

@@ -8,8 +8,8 @@ import pytest
 from gossipsa.core.effects import SendIke
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
+from tests.calls.test_redirect import Client, empty_informational
 from tests.takeover.test_conflict import CLIENT, SPOKE_NS, Owner
-from tests.takeover.test_redirect import Client, empty_informational
 
 SECOND = 10**9
 
@@ -22,14 +22,14 @@ class Restart:
         self.windows = self.owner.ike_windows
         self.state = self.owner.owned().record.state
         self.first = self.state.ike_sa.message_id_initiator
-        self.windows.restoring(CLIENT, self.state)
+        self.windows.restoring(self.owner.case, self.state.ike_sa)
 
     def asks(self, *, at_ns: int = SPOKE_NS) -> ClientState:
         """The IKE daemon sends the client its first request."""
         responder = self.state.ike_sa.message_id_responder
         asked = self.state.with_message_ids(initiator=self.first + 1, responder=responder)
         self.owner.replicator.change(CLIENT, asked)
-        self.windows.changed(CLIENT, now_ns=at_ns)
+        self.windows.changed(self.owner.case, now_ns=at_ns)
         return asked
 
     def answer(self, message_id: int) -> bytes:
@@ -57,14 +57,16 @@ def test_client_that_does_not_answer_gets_a_request_in_place_of_the_lost_one(res
     answer = client.hear(data)
     assert answer is not None
     assert client.expects == restart.first
-    restart.owner.used_message_ids.ike_received(CLIENT, peek_header(answer), answer, now_ns=SPOKE_NS + SECOND)
+    restart.owner.used_message_ids.ike_received(
+        restart.owner.case, peek_header(answer), answer, now_ns=SPOKE_NS + SECOND
+    )
     assert restart.owner.deadlines.next_deadline_ns() is None
 
 
 def test_client_that_answers_gets_nothing(restart: Restart) -> None:
     restart.asks()
     answer = restart.answer(restart.first)
-    restart.windows.hear(CLIENT, peek_header(answer), answer, now_ns=SPOKE_NS)
+    restart.windows.hear(restart.owner.case, peek_header(answer), answer, now_ns=SPOKE_NS)
     assert restart.sent() == []
 
 
@@ -72,12 +74,12 @@ def test_forged_answer_and_answer_to_the_former_ike_daemon_count_for_nothing(res
     restart.asks()
     genuine = restart.answer(restart.first)
     for answer in (restart.answer(restart.first - 1), genuine[:-1] + bytes([genuine[-1] ^ 1])):
-        restart.windows.hear(CLIENT, peek_header(answer), answer, now_ns=SPOKE_NS)
+        restart.windows.hear(restart.owner.case, peek_header(answer), answer, now_ns=SPOKE_NS)
     assert len(restart.sent()) == 1
 
 
 def test_client_is_not_asked_before_the_ike_daemon_asks_it(restart: Restart) -> None:
-    restart.windows.changed(CLIENT, now_ns=SPOKE_NS)
+    restart.windows.changed(restart.owner.case, now_ns=SPOKE_NS)
     assert restart.owner.deadlines.next_deadline_ns() is None
 
 
@@ -89,5 +91,5 @@ def test_what_the_client_does_meanwhile_gives_it_no_more_time(restart: Restart) 
 
 def test_client_that_left_gets_nothing(restart: Restart) -> None:
     restart.asks()
-    restart.owner.replicator.disown(CLIENT)
+    restart.owner.cases.disown(restart.owner.case)
     assert restart.sent() == []

@@ -1,28 +1,18 @@
-"""What this gateway tells others of clients, many in a message.
+"""Tells gateways that believe otherwise who owns a client, until they acknowledge.
 
-`Announcer` tells gateways that believe otherwise who owns a client, until they acknowledge. A gateway that
-was declared dead and lives learns here that its clients have moved; two gateways that took one client over in
-two halves of a mesh find each other out.
-
-`GatheredMessages`: what takers and holders have to say during a run of the core.
+A gateway that was declared dead and lives learns here that its clients have moved; two gateways that took one
+client over in two halves of a mesh find each other out.
 """
 
 from __future__ import annotations
 
 from itertools import islice
 
-from gossipsa.core.outbox import Outbox
-from gossipsa.identifiers import ClientId, Epoch, GatewayName
-from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, RecordVersion, in_parts
+from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX
 from gossipsa.takeover.messages import (
     AcknowledgeOwnership,
     AnnounceOwnership,
-    AnswerOffers,
-    Claim,
-    ClientClaim,
-    EndClaims,
-    OfferAnswer,
-    OfferOutcome,
     Ownership,
 )
 from gossipsa.takeover.part import Part, Shared
@@ -128,55 +118,3 @@ class Announcer(Part):
         # Of a thousand clients that come one after the other, none has copies at once.
         due_ns = self._flushed_ns + _COPIES_NS if patient else 0
         self._due_ns[name] = min(due_ns, self._due_ns.get(name, due_ns))
-
-
-class GatheredMessages:
-    """Claims, their ends, and answers to offers, until they are sent."""
-
-    def __init__(self, outbox: Outbox) -> None:
-        self._outbox = outbox
-        self._claims: dict[tuple[GatewayName, GatewayName], list[ClientClaim]] = {}
-        """By holder, and by the owner that is thought dead."""
-        self._ended: dict[GatewayName, list[RecordVersion]] = {}
-        self._offer_answers: dict[GatewayName, list[OfferAnswer]] = {}
-
-    def claim(self, to: GatewayName, claim: ClientClaim, *, owner: GatewayName) -> None:
-        """Asks a holder for a client of `owner`."""
-        self._claims.setdefault((to, owner), []).append(claim)
-
-    def end_claim(self, to: GatewayName, client: ClientId, epoch: Epoch) -> None:
-        """Lets a holder know that the client did not answer us: the next one may try."""
-        ended = RecordVersion(client=client, epoch=epoch, sequence=0)
-        self._ended.setdefault(to, []).append(ended)
-
-    def answer_offer(
-        self,
-        to: GatewayName,
-        client: ClientId,
-        epoch: Epoch,
-        outcome: OfferOutcome,
-        *,
-        next_message_id: int = 0,
-    ) -> None:
-        """Tells an owner what became of its client.
-
-        Args:
-            epoch: the owner's, as offered.
-        """
-        answer = OfferAnswer(client=client, epoch=epoch, outcome=outcome, next_message_id=next_message_id)
-        self._offer_answers.setdefault(to, []).append(answer)
-
-    def send(self) -> None:
-        """Hands over all that was gathered."""
-        for (to, owner), claims in self._claims.items():
-            for part in in_parts(claims):
-                self._outbox.send(to, Claim(owner=owner, claims=part))
-        self._claims.clear()
-        for to, versions in self._ended.items():
-            for ended in in_parts(versions):
-                self._outbox.send(to, EndClaims(versions=ended))
-        self._ended.clear()
-        for to, answers in self._offer_answers.items():
-            for given in in_parts(answers):
-                self._outbox.send(to, AnswerOffers(answers=given))
-        self._offer_answers.clear()

@@ -7,8 +7,8 @@ import pytest
 from gossipsa.core.effects import RememberCalledOwners
 from gossipsa.core.outbox import Outbox
 from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.moves.called_owners import CalledOwners
 from gossipsa.takeover.messages import TellOfCalls
-from gossipsa.takeover.unheard_calls import CalledOwners
 
 ALPHA = Holder(GatewayName("alpha"), BootId(bytes(16)))
 BRAVO = Holder(GatewayName("bravo"), BootId(bytes(16)))

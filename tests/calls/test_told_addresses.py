@@ -6,8 +6,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec
 
+from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.identifiers import BootId, GatewayName, Holder, IpAddress
-from gossipsa.takeover.peers import ToldAddresses
 from tests.takeover.test_conflict import ME, AllLive, Owner
 
 OWN = (IPv4Address("10.0.3.2"), IPv6Address("fd00:3::2"))

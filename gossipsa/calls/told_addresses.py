@@ -1,7 +1,7 @@
-"""What takeover asks of membership, and where a client is served.
+"""Where a client is served, and which addresses it is told.
 
-`ToldAddresses`: a client that connected to a service address is served there, wherever that is by now (see
-`addresses`); others come to the taker's own address.
+A client that connected to a service address is served there, wherever that is by now (see `addresses`);
+others come to the taker's own address.
 
 A client with MOBIKE that has changed its own network asks at all the addresses that it knows, and stays with
 the first one that answers (RFC 4555 section 3.5). Those that it learnt when it connected are the dead
@@ -13,39 +13,11 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from gossipsa.identifiers import Endpoint, GatewayName, Holder, IpAddress
+from gossipsa.calls.redirect import Paths
+from gossipsa.core.peers import Peers
+from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.redirect import Paths
-
-
-class Peers(Protocol):
-    """The other gateways, as membership sees them now."""
-
-    def is_alive(self, name: GatewayName) -> bool:
-        """Alive and not suspected."""
-
-    def takes_clients(self, name: GatewayName) -> bool:
-        """Alive, not suspected, fit to keep records, and not being emptied."""
-
-    def is_live(self, name: GatewayName) -> bool:
-        """Not known to have failed or left: alive or suspected."""
-
-    def live(self) -> tuple[GatewayName, ...]:
-        """All that are live."""
-
-    def round_trip_ns(self, name: GatewayName) -> int:
-        """Smoothed, or a default for a gateway that was never measured."""
-
-    def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
-        """Where its IKE daemon listens, as it last said."""
-
-    def level(self, name: GatewayName) -> int:
-        """The protocol level of its present boot: see wire/levels.py."""
-
-    def holder(self, name: GatewayName) -> Holder | None:
-        """Its present boot."""
-
 
 _ADDRESSES_MAX = 8
 """strongSwan tells no more itself, and takes 20 notifies in a message."""

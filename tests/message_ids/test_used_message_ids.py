@@ -8,12 +8,12 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.calls.redirect import Redirect
 from gossipsa.core.effects import ActivateClient, SendIke
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.ikev2.message import peek_header
-from gossipsa.takeover.redirect import Redirect
-from tests.takeover.test_conflict import CLIENT, SPOKE_NS, Owner
-from tests.takeover.test_redirect import Client
+from tests.calls.test_redirect import Client
+from tests.takeover.test_conflict import SPOKE_NS, Owner
 
 SETTINGS = TakeoverSettings()
 
@@ -53,7 +53,7 @@ class Exchange:
         """Yields what the client expects, each time that it was told something."""
         used, effects = self.owner.used_message_ids, self.owner.outbox.effects
         effects.clear()
-        used.catch_up(CLIENT, self.redirect, now_ns=self.now_ns)
+        used.catch_up(self.owner.case, self.redirect, now_ns=self.now_ns)
         while effects or self.owner.deadlines.next_deadline_ns() is not None:
             if not effects:
                 self.now_ns = self.owner.deadlines.next_deadline_ns() or self.now_ns
@@ -63,7 +63,9 @@ class Exchange:
             assert isinstance(effect, SendIke)
             self.tell(
                 effect.data,
-                lambda answer: used.ike_received(CLIENT, peek_header(answer), answer, now_ns=self.now_ns),
+                lambda answer: used.ike_received(
+                    self.owner.case, peek_header(answer), answer, now_ns=self.now_ns
+                ),
             )
             yield self.client.expects
 
@@ -83,7 +85,7 @@ def test_client_that_is_not_ours_any_more_is_left_alone() -> None:
     exchange.redirects()
     told = exchange.catches_up()
     next(told)
-    exchange.owner.replicator.disown(CLIENT)
+    exchange.owner.cases.disown(exchange.owner.case)
     exchange.owner.outbox.effects.clear()
     assert list(told) == []
 
@@ -91,11 +93,8 @@ def test_client_that_is_not_ours_any_more_is_left_alone() -> None:
 def test_ike_daemon_is_told_only_what_it_does_not_know() -> None:
     owner, redirect = Owner(), Exchange([], known=3, expects=3).redirect
     redirect.lead_to(7)
-    assert owner.used_message_ids.skip(CLIENT, redirect)
-    assert not owner.used_message_ids.skip(CLIENT, redirect)
+    assert owner.used_message_ids.skip(owner.case, redirect)
+    assert not owner.used_message_ids.skip(owner.case, redirect)
     (activation,) = owner.outbox.effects
     assert isinstance(activation, ActivateClient)
     assert activation.message_id_initiator == 7
-    owner.replicator.disown(CLIENT)
-    redirect.lead_to(8)
-    assert not owner.used_message_ids.skip(CLIENT, redirect)

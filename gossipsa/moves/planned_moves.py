@@ -12,9 +12,9 @@ from itertools import islice
 from gossipsa.core.inputs import Input
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.moves.handovers import Handovers
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.handover import Handovers
 from gossipsa.takeover.part import Part, Shared
 
 _MS = 1_000_000
@@ -119,7 +119,7 @@ class PlannedMoves(Part):
             if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
                 target = self._next_taker(owned)
                 if target is not None:
-                    self._handovers.begin(client, target)
+                    self._handovers.begin(client, target, now_ns=now_ns)
                     room -= 1
                 elif not self._replicator.keeps_copies:
                     # There is one for as long as it takes to move the client.
@@ -157,7 +157,7 @@ class PlannedMoves(Part):
         home = self._home_of(owned.record, now_ns) if owned is not None else None
         if owned is None or home is None or not self._handovers.may_try(client, now_ns=now_ns):
             return
-        if not self._move(owned, home) and home not in owned.refusals:
+        if not self._move(owned, home, now_ns) and home not in owned.refusals:
             self._returning.append(client)
 
     def _search(self, now_ns: int) -> None:
@@ -186,16 +186,15 @@ class PlannedMoves(Part):
             owned = self._replicator.get(client)
             if owned is not None and now_ns < until_ns:
                 target = self._next_taker(owned) if to is None else self._peers.holder(to)
-                if target is None or not self._is_fit(target) or not self._move(owned, target):
+                if target is None or not self._is_fit(target) or not self._move(owned, target, now_ns):
                     continue
             del self._wishes[client]
 
-    def _move(self, owned: OwnedRecord, to: Holder) -> bool:
+    def _move(self, owned: OwnedRecord, to: Holder, now_ns: int) -> bool:
         """Begins with a client. False if the other gateway is to get a copy first, or refuses the client."""
         client = owned.record.client
         if to in owned.takers():
-            self._handovers.begin(client, to)
-            return True
+            return self._handovers.begin(client, to, now_ns=now_ns)
         if to not in owned.refusals:
             # As a replica more.
             self._replicator.invite(client, to)

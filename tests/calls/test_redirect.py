@@ -9,6 +9,7 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.calls.redirect import STAYS, Redirect, local_endpoint
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, seal_message
@@ -17,7 +18,6 @@ from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.takeover.redirect import STAYS, Redirect, local_endpoint
 from tests.client_states import make_client_state
 
 TAKER = Endpoint(IPv4Address("10.0.3.2"), 4500)

@@ -8,6 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.calls.redirect import Redirect
 from gossipsa.core.effects import ActivateClient, RemoveClient, SendIke
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.core.timers import earliest
@@ -15,10 +16,12 @@ from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName,
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.moves.calls_back import CallsBack
+from gossipsa.moves.handovers import Handovers
 from gossipsa.replication.messages import AcknowledgeRecords, CounterUpdate, RecordVersion
-from gossipsa.replication.owned_record import OwnedRecord, Rival
 from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.takeover.handover import Handovers
+from gossipsa.takeover.case import Case, Rival
+from gossipsa.takeover.conflict import PATIENCE_NS
 from gossipsa.takeover.installing import message_ids_for
 from gossipsa.takeover.messages import (
     AnswerOffers,
@@ -28,10 +31,8 @@ from gossipsa.takeover.messages import (
     OfferClients,
     OfferOutcome,
 )
-from gossipsa.takeover.redirect import Redirect
-from gossipsa.takeover.unheard_calls import PATIENCE_NS
+from tests.calls.test_redirect import Client
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
-from tests.takeover.test_redirect import Client
 
 TARGET = Holder(OTHER, BootId(bytes([9]) * 16))
 SETTINGS = TakeoverSettings()
@@ -46,21 +47,25 @@ class Move:
         self.outbox = self.owner.outbox
         self.raised: list[Epoch] = []
         self.now_ns = SPOKE_NS
-        self.handovers = Handovers(
-            msgspec.structs.replace(self.owner.shared, peers=peers or AllLive()),
-            conflicts=self.owner.conflicts,
-            used_message_ids=self.owner.used_message_ids,
-            go_above=self._go_above,
-        )
+        self.case = self.owner.case
+        shared = msgspec.structs.replace(self.owner.shared, peers=peers or AllLive())
+        parts = {"conflicts": self.owner.conflicts, "used_message_ids": self.owner.used_message_ids}
+        self.calls_back = CallsBack(shared, ceilings=self, **parts)
+        self.handovers = Handovers(shared, removals=self.owner.removals, calls_back=self.calls_back, **parts)
         self.activations = 0
-        self.handovers.begin(CLIENT, TARGET)
+        self.handovers.begin(CLIENT, TARGET, now_ns=self.now_ns)
         self.handovers.finish(now_ns=self.now_ns)
         self.began = tuple(self.outbox.effects)
         self.outbox.effects.clear()
 
-    def _go_above(self, owned: OwnedRecord, now_ns: int) -> None:
+    def go_above_target(self, case: Case, *, now_ns: int) -> None:
+        """In place of `RaisedCeilings`."""
         assert now_ns == self.now_ns
-        self.raised.append(owned.record.epoch)
+        self.raised.append(case.record.epoch)
+
+    @property
+    def is_moving(self) -> bool:
+        return self.case.in_move is not None
 
     def sent(self) -> list[object]:
         self.handovers.finish(now_ns=self.now_ns)
@@ -87,14 +92,16 @@ class Move:
 
     def taken(self, rival: Rival | None = None) -> bool:
         rival = rival or Rival(OTHER, Epoch(2, TARGET.boot))
-        return self.handovers.taken(self.owner.owned(), rival, now_ns=self.now_ns)
+        return self.owner.conflicts.meet(self.case, rival, now_ns=self.now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        return earliest(self.owner.deadlines.next_deadline_ns(), self.handovers.next_deadline_ns())
+        return earliest(
+            self.owner.deadlines.next_deadline_ns(), self.calls_back.next_deadline_ns(now_ns=self.now_ns)
+        )
 
     def tick(self) -> None:
         self.owner.deadlines.tick(now_ns=self.now_ns)
-        self.handovers.tick(now_ns=self.now_ns)
+        self.calls_back.tick(now_ns=self.now_ns)
 
     def pass_time(self) -> None:
         self.redirects()
@@ -113,7 +120,7 @@ class Move:
             self.activations = len(activations)
             since = self.outbox.effects[self.outbox.effects.index(activations[-1]) :]
             assert not any(isinstance(effect, SendIke) for effect in since)
-            self.handovers.activated(CLIENT, now_ns=self.now_ns)
+            self.calls_back.activated(CLIENT, now_ns=self.now_ns)
         sent = [effect.data for effect in self.outbox.effects if isinstance(effect, SendIke)]
         assert not sent or activations[-1].message_id_initiator > max(
             decode_header(data).message_id for data in sent
@@ -154,10 +161,10 @@ def test_a_client_that_was_taken_is_removed_and_its_last_numbers_are_told(move: 
     counters = (
         SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=5, received=99),
     )
-    move.owner.conflicts.removed(CLIENT, counters)
+    move.owner.removals.removed(CLIENT, counters)
     update = CounterUpdate(client=CLIENT, epoch=Epoch(2, TARGET.boot), counters=counters)
     assert move.sent() == [CloseWindows(updates=(update,))]
-    move.owner.conflicts.removed(CLIENT, counters)
+    move.owner.removals.removed(CLIENT, counters)
     assert move.sent() == []
 
 
@@ -166,12 +173,12 @@ def test_the_owners_sas_stay_until_the_target_serves(move: Move) -> None:
     move.hear(OfferOutcome.ACCEPTED)
     assert move.taken()
     assert move.removals() == []
-    assert move.owner.conflicts.is_leaving(CLIENT)
+    assert move.case.is_leaving
     assert len(move.handovers) == 1
     move.hear(OfferOutcome.SERVING)
     assert len(move.removals()) == 1
     assert len(move.handovers) == 1
-    move.owner.conflicts.removed(CLIENT, ())
+    move.owner.removals.removed(CLIENT, ())
     assert len(move.handovers) == 0
 
 
@@ -183,7 +190,7 @@ def test_a_target_that_serves_before_it_says_that_it_owns_the_client_is_not_awai
     assert CLIENT in move.owner.replicator
     assert move.taken()
     assert len(move.removals()) == 1
-    move.owner.conflicts.removed(CLIENT, ())
+    move.owner.removals.removed(CLIENT, ())
     assert len(move.handovers) == 0
 
 
@@ -253,13 +260,13 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
     move.hear(OfferOutcome.ACCEPTED)
     move.handovers.gateway_lost(OTHER, now_ns=move.now_ns)
     seen = 0
-    while CLIENT in move.handovers:
+    while move.is_moving:
         for data in move.redirects()[seen:]:
             seen += 1
             answer = client.hear(data)
             if answer is not None:
-                move.handovers.ike_received(CLIENT, answer, now_ns=move.now_ns)
-        if CLIENT in move.handovers:
+                move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
+        if move.is_moving:
             move.pass_time()
     owned = move.owner.owned()
     assert owned.record.epoch > Epoch(2, TARGET.boot)
@@ -268,7 +275,7 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
     for data in move.redirects()[seen:]:
         answer = client.hear(data)
         if answer is not None:
-            used.ike_received(CLIENT, peek_header(answer), answer, now_ns=move.now_ns)
+            used.ike_received(move.case, peek_header(answer), answer, now_ns=move.now_ns)
     assert client.expects == owned.record.state.ike_sa.message_id_initiator
     assert move.next_deadline_ns() is None
     assert move.now_ns - SPOKE_NS < 6 * SECOND
@@ -282,7 +289,7 @@ def test_message_ids_that_the_target_saw_answered_are_not_used_again(move: Move)
     (data,) = move.redirects()
     answer = client.hear(data)
     assert answer is not None
-    move.handovers.ike_received(CLIENT, answer, now_ns=move.now_ns)
+    move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
     assert "client-kept" in move.owner.reported()
 
 
@@ -297,7 +304,7 @@ def test_a_client_that_is_not_heard_is_taken_to_have_obeyed_the_target(move: Mov
 
 def test_a_client_that_answers_nobody_stays_and_is_not_tried_again_at_once(move: Move) -> None:
     move.hear(OfferOutcome.GAVE_UP)
-    while CLIENT in move.handovers:
+    while move.is_moving:
         move.pass_time()
     assert CLIENT in move.owner.replicator
     # Six message IDs, from the one before to the one that would come after the last one tried.
@@ -309,37 +316,39 @@ def test_a_client_that_was_called_back_in_vain_is_called_again_as_before(move: M
     state = move.owner.owned().record.state
     client = Client(state, expects=state.ike_sa.message_id_initiator)
     move.hear(OfferOutcome.GAVE_UP)
-    while CLIENT in move.handovers:
+    while move.is_moving:
         move.pass_time()
     unheard = move.redirects()
-    move.handovers.begin(CLIENT, TARGET)
+    move.handovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
     move.handovers.finish(now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
     heard = 0
-    while CLIENT in move.handovers:
+    while move.is_moving:
         move.pass_time()
         for data in move.redirects()[len(unheard) + heard :]:
             heard += 1
             if (answer := client.hear(data)) is not None:
                 assert data in unheard
-                move.handovers.ike_received(CLIENT, answer, now_ns=move.now_ns)
+                move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
     assert move.owner.owned().record.epoch.counter > 1
 
 
 def test_only_what_has_not_begun_can_be_cancelled(move: Move) -> None:
     move.handovers.cancel_waiting(now_ns=move.now_ns)
-    assert CLIENT in move.handovers
+    assert move.is_moving
     waiting = Move()
     waiting.hear(OfferOutcome.REFUSED)
-    waiting.handovers.begin(CLIENT, TARGET)
+    waiting.handovers.begin(CLIENT, TARGET, now_ns=waiting.now_ns)
     waiting.handovers.cancel_waiting(now_ns=waiting.now_ns)
-    assert CLIENT not in waiting.handovers
+    assert not waiting.is_moving
 
 
 def test_a_client_that_is_deleted_meanwhile_is_forgotten(move: Move) -> None:
-    move.owner.replicator.disown(CLIENT)
-    move.hear(OfferOutcome.GAVE_UP)
+    move.owner.cases.disown(move.case)
     assert len(move.handovers) == 0
+    assert move.next_deadline_ns() is None
+    move.hear(OfferOutcome.GAVE_UP)
+    move.pass_time()
     assert move.next_deadline_ns() is None
     assert move.redirects() == []
 
@@ -384,7 +393,7 @@ def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, 
     roamed = Move()
     roamed.hear(OfferOutcome.REFUSED)
     roamed.now_ns += SETTINGS.hold_retry_ns
-    roamed.owner.conflicts.hear(CLIENT, now_ns=roamed.now_ns)
+    roamed.owner.conflicts.hear(roamed.case, now_ns=roamed.now_ns)
     roamed.now_ns += SECOND // 10
     if was_told:
         roamed.hear(OfferOutcome.GAVE_UP)
@@ -394,7 +403,7 @@ def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, 
     # The core does that first: what was heard meanwhile still counts afterwards.
     roamed.owner.deadlines.tick(now_ns=due_ns)
     roamed.pass_time()
-    assert (CLIENT in roamed.handovers) == was_told
+    assert (roamed.is_moving) == was_told
 
 
 class OneLives(AllLive):
@@ -407,7 +416,7 @@ class OneLives(AllLive):
 def asked_for_a_rival(peers: AllLive | None = None) -> Move:
     move = Move(peers or OneLives())
     move.hear(OfferOutcome.REFUSED)
-    move.handovers.ask(CLIENT, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
+    move.calls_back.ask(move.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
     return move
 
 
@@ -421,7 +430,7 @@ def test_a_client_that_does_not_answer_is_left_to_the_rival() -> None:
 def test_a_client_that_is_being_called_back_is_left_to_a_rival_that_turns_up_meanwhile() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.GAVE_UP)
-    move.handovers.ask(CLIENT, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
+    move.calls_back.ask(move.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=move.now_ns)
     redirects_until_kept(move)
     assert CLIENT not in move.owner.replicator
     assert move.now_ns - SPOKE_NS < 4 * SECOND
@@ -439,7 +448,7 @@ def test_a_client_that_answers_stays_and_the_rival_hears_of_it() -> None:
     expects = peek_header(data).message_id
     answer = Client(asked.owner.owned().record.state, expects=expects).hear(data)
     assert answer is not None
-    asked.handovers.ike_received(CLIENT, answer, now_ns=asked.now_ns)
+    asked.calls_back.ike_received(asked.case, answer, now_ns=asked.now_ns)
     assert asked.owner.owned().record.epoch.counter == 6
 
 
@@ -453,8 +462,8 @@ def test_a_client_that_the_rival_leaves_to_us_stays_though_it_does_not_answer() 
 def test_a_rival_that_is_met_again_while_the_client_is_asked_can_still_leave_it_to_us() -> None:
     asked = asked_for_a_rival()
     asked.now_ns += 3 * SECOND
-    asked.handovers.ask(CLIENT, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=asked.now_ns)
-    assert asked.owner.conflicts.take_silent() == {}
+    asked.calls_back.ask(asked.case, Rival(OTHER, Epoch(5, TARGET.boot)), now_ns=asked.now_ns)
+    assert asked.case.whereabouts.to_ask is None
     asked.hear(OfferOutcome.GAVE_UP)
     redirects_until_kept(asked)
     assert CLIENT in asked.owner.replicator
@@ -476,7 +485,7 @@ def test_a_target_to_which_the_client_connected_anew_has_not_taken_what_it_was_o
 def test_a_client_with_another_owner_is_asked_only_when_its_target_has_given_it_up() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.ACCEPTED)
-    move.handovers.ask(CLIENT, CONNECTED_ANEW, now_ns=move.now_ns)
+    move.calls_back.ask(move.case, CONNECTED_ANEW, now_ns=move.now_ns)
     assert move.redirects() == []
     move.hear(OfferOutcome.GAVE_UP)
     assert move.redirects() != []
@@ -485,14 +494,14 @@ def test_a_client_with_another_owner_is_asked_only_when_its_target_has_given_it_
 def test_a_rival_that_was_the_target_too_can_leave_the_client_to_us() -> None:
     move = Move(OneLives())
     move.hear(OfferOutcome.GAVE_UP)
-    move.handovers.ask(CLIENT, CONNECTED_ANEW, now_ns=move.now_ns)
+    move.calls_back.ask(move.case, CONNECTED_ANEW, now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
     redirects_until_kept(move)
     assert CLIENT in move.owner.replicator
 
 
 def redirects_until_kept(move: Move) -> list[bytes]:
-    while CLIENT in move.handovers:
+    while move.is_moving:
         move.pass_time()
     return move.redirects()
 
@@ -503,7 +512,7 @@ def test_a_client_that_is_heard_after_its_taker_was_lost_is_left_alone() -> None
     stays.hear(OfferOutcome.CALLED)
     stays.now_ns += SETTINGS.hold_retry_ns
     stays.handovers.gateway_lost(OTHER, now_ns=stays.now_ns)
-    stays.owner.conflicts.hear(CLIENT, now_ns=stays.now_ns + 2 * SECOND)
+    stays.owner.conflicts.hear(stays.case, now_ns=stays.now_ns + 2 * SECOND)
     stays.pass_time()
     assert stays.redirects() == []
 
@@ -513,9 +522,9 @@ def test_a_client_that_has_yet_to_decide_between_two_owners_is_not_called_back()
     contested.hear(OfferOutcome.REFUSED)
     contested.hear(OfferOutcome.CALLED)
     contested.handovers.gateway_lost(OTHER, now_ns=contested.now_ns)
-    assert not contested.owner.meet(contested.now_ns)
+    assert not contested.owner.meet(contested.now_ns + SECOND)
     contested.now_ns += PATIENCE_NS
-    contested.handovers.tick(now_ns=contested.now_ns)
+    contested.tick()
     assert contested.redirects() == []
     contested.owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
     contested.pass_time()
@@ -557,7 +566,7 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
     assert activation.message_id_initiator == 5
     move.acknowledge()
     assert move.offers() == []
-    move.handovers.activated(CLIENT, now_ns=move.now_ns)
+    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
     record = move.owner.owned().record
     assert move.offers() == [
         OfferClients(offers=(Offer(client=CLIENT, epoch=record.epoch, sequence=record.sequence),))
@@ -567,7 +576,7 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
 
 def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> None:
     move = ReservingMove()
-    move.handovers.activated(CLIENT, now_ns=move.now_ns)
+    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
     assert move.offers() == []
     move.acknowledge()
     assert len(move.offers()) == 1
@@ -584,22 +593,22 @@ def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> Non
 )
 def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferOutcome, taken: int) -> None:
     move = ReservingMove()
-    move.handovers.activated(CLIENT, now_ns=move.now_ns)
+    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
     move.acknowledge()
     move.offers()
     client = Client(move.owner.owned().record.state, expects=3 + taken)
     used = move.owner.used_message_ids
     move.hear(outcome)
     seen = 0
-    while CLIENT in move.handovers or move.next_deadline_ns() is not None:
-        move.handovers.activated(CLIENT, now_ns=move.now_ns)
+    while move.is_moving or move.next_deadline_ns() is not None:
+        move.calls_back.activated(CLIENT, now_ns=move.now_ns)
         sent = [each.data for each in move.outbox.effects if isinstance(each, SendIke)][seen:]
         seen += len(sent)
         for answer in filter(None, map(client.hear, sent)):
             header = peek_header(answer)
-            late = used.ike_received(CLIENT, header, answer, now_ns=move.now_ns)
+            late = used.ike_received(move.case, header, answer, now_ns=move.now_ns)
             assert late is None
-            move.handovers.ike_received(CLIENT, answer, now_ns=move.now_ns)
+            move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
         if not sent:
             move.now_ns = move.next_deadline_ns()
             move.tick()

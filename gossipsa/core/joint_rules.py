@@ -1,0 +1,115 @@
+"""What must follow from how a case stands, whatever led there: no event has to remember it.
+
+The rules are looked at when a run of the core ends, for every client of which something has changed.
+
+    J1  A client of ours that nothing here serves is released as soon as there is a copy.
+    J2  A raised ceiling is used as soon as every replica knows it.
+    J3  A client that is silent, and has connected elsewhere too, is asked as soon as it is served here.
+    J4  Whatever else is here of a peer is looked at when a client of it comes, or has other networks.
+    J5  A copy with the IKE_SA of a client of ours ends when its turn comes, and the client is called back.
+    J6  Who had a client, or a copy, before an epoch of ours hears of that.
+    J7  A client of a service address is served where that is, however we came to own it.
+    J8  A client of whose keys a replica gets no lanes gets new keys.
+    J9  A case ends when nothing is open about it.
+"""
+
+from __future__ import annotations
+
+from gossipsa.identifiers import ClientId, Holder
+from gossipsa.moves.calls_back import CallsBack
+from gossipsa.replication.record import ClientRecord
+from gossipsa.restart.adoption import Adoption
+from gossipsa.restart.returns import Returns
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.case import Case, OthersClaims
+from gossipsa.takeover.connections import Connections
+from gossipsa.takeover.installing import message_ids_for
+from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.states import State
+from gossipsa.tickets.newcomers import Newcomers
+
+
+class JointRules(Part):
+    """In three parts, as each leads to work that is done later in the same run."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        *,
+        adoption: Adoption,
+        announcer: Announcer,
+        calls_back: CallsBack,
+        ceilings: RaisedCeilings,
+        connections: Connections,
+        newcomers: Newcomers,
+        rekeys: PacedRekeys,
+        returns: Returns,
+    ) -> None:
+        super().__init__(shared)
+        self._adoption = adoption
+        self._announcer = announcer
+        self._calls_back = calls_back
+        self._ceilings = ceilings
+        self._connections = connections
+        self._newcomers = newcomers
+        self._rekeys = rekeys
+        self._returns = returns
+
+    def before_slots(self, *, now_ns: int) -> None:
+        """Before further clients are installed or offered."""
+        for client in self._replicator.index.take_came():
+            if (ours := self._cases.ours(client)) is not None:
+                self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
+        for case in self._cases.take_changed():
+            self._adoption.release_if_lost(case)  # J1
+            self._ceilings.use_known(case, now_ns)  # J2
+            rival = case.whereabouts.to_ask
+            if rival is not None and case.in_takeover is None:  # J3
+                case.whereabouts.to_ask = None
+                self._calls_back.ask(case, rival, now_ns=now_ns)
+            if case.claims is not None and not self._is_of_copy(case.client, case.claims):
+                case.claims = None
+            self._cases.close_if_over(case)  # J9
+
+    def before_copies(self, *, now_ns: int) -> None:
+        """Before replicas are told what is new."""
+        for case in self._cases.changed():
+            if case.twin is not None:  # J5
+                twin, case.twin = case.twin, None
+                self._end_twin(twin, now_ns)
+        for client in self._replicator.take_succeeded():
+            if (ours := self._cases.ours(client)) is not None:
+                self._tell_of_epoch(ours)  # J6
+                if self._told_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
+                    self._adoption.lost(client, ours.record.epoch)
+
+    def after_copies(self, *, now_ns: int) -> None:
+        """When it is known which lanes they got."""
+        for client in self._replicator.take_short_of_lanes():
+            if (ours := self._cases.ours(client)) is not None and not ours.is_contested:  # J8
+                self._rekeys.schedule(client, now_ns=now_ns)
+
+    def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:
+        for case in self._connections.end_twin(twin, now_ns=now_ns):
+            self._calls_back.left_to_us(
+                case.client,
+                Holder(twin.owner, twin.epoch.boot),
+                next_message_id=min(message_ids_for(twin, is_living=True) or (0,)),
+                now_ns=now_ns,
+            )
+
+    def _tell_of_epoch(self, case: Case) -> None:
+        if (
+            case.state is State.ACTIVATING
+            and case.record.epoch == case.attempt.epoch
+            and case.whereabouts.taken
+        ):
+            self._returns.taken_over(case.whereabouts.taken)
+        self._announcer.tell_former(case.client)
+        self._newcomers.came(case.client)
+
+    def _is_of_copy(self, client: ClientId, claims: OthersClaims) -> bool:
+        """Claims say nothing of the record of a later owner."""
+        kept = self._store.peek(client)
+        return kept is not None and kept.epoch == claims.epoch

@@ -1,0 +1,426 @@
+"""One client, one case: all that this gateway knows of it, and is doing about it.
+
+A case has three regions, each for one question:
+
+    whose is it?                      `state` (states.py), and what belongs to that: `attempt` in a takeover,
+                                      `owned` while it is ours, `handover` in a move; `whereabouts`, calls
+                                      and `claims` for who else may have it
+    what have IKE daemon and kernel?  `installed`
+    which IKE requests are expected?  `ike_window` and `behind`
+
+What belongs to a takeover, a move or an ownership ends with that, here and nowhere else: no part has to
+forget anything of a client. A copy of which nothing is open has no case; it stays packed in the store.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.calls.redirect import Redirect
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.ipsec.lanes import NumberRange
+from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, SaCounters
+from gossipsa.replication.messages import RecordVersion
+from gossipsa.replication.owned_record import OwnedRecord
+from gossipsa.replication.record import ClientRecord
+from gossipsa.replication.sent_request import SentRequest
+from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, Event, State
+
+# Whose is it?
+
+
+class Rival(msgspec.Struct, frozen=True):
+    """Who else owns a client, or claims it, and under which epoch."""
+
+    gateway: GatewayName
+    epoch: Epoch
+    obeyed: SentRequest | None = None
+    """`ClientRecord.obeyed`, if it is known."""
+    connection: RecordVersion | None = None
+    """Its record, if that is under another id: the client connected anew, here or there."""
+    is_same: bool = False
+    """That record is of our IKE_SA: its gateway found the client with the IKE daemon when no copy was left,
+    and gave it another id. The two cannot live beside each other."""
+
+    @property
+    def holder(self) -> Holder:
+        return Holder(self.gateway, self.epoch.boot)
+
+
+class Attempt(msgspec.Struct, eq=False):
+    """A takeover."""
+
+    owner: GatewayName
+    """Who is dead, or wants the client moved."""
+    base: Epoch
+    """Of the owner, as our copy has it."""
+    epoch: Epoch
+    """Under which we claim the client, and own it if it answers."""
+    promised: Epoch
+    """The highest one that is known to be claimed."""
+    is_brought: bool
+    """True if the client brought its record itself."""
+    ranges: dict[int, NumberRange] = msgspec.field(default_factory=dict)
+    """Sequence numbers of ours, by outbound SPI."""
+    failure: str = ""
+    """Why it could not be installed when that was last tried, if it could not."""
+
+    # Who else has to do with it.
+    consented: bool = False
+    """True for a planned move."""
+    released: bool = False
+    """True if the owner lives, and has nothing of the client."""
+    with_address: IpAddress | None = None
+    """Its service address, if it was claimed because that is here, or was about to be."""
+    asked: dict[GatewayName, None] = msgspec.field(default_factory=dict)
+    """Holders that have yet to answer our claim."""
+    claimed_ns: int = 0
+    """When they were asked."""
+    rival: GatewayName | None = None
+    """Another replica that is at it."""
+    has_lost_rival: bool = False
+    """True if one that was at it fell silent: it may have the client, and copies of that are anywhere."""
+    over: bool = False
+    """True if it ends once everything is removed."""
+
+    # How the client is called.
+    record: ClientRecord | None = None
+    """As it was when the client was installed, or called."""
+    is_quiet: bool = False
+    """True if nothing is installed before the client answers: another connection of the same peer is
+    served here, and what belongs to that must not be blocked."""
+    quiet_ns: int = 0
+    """Since when."""
+    spis: tuple[IkeSpis, ...] = ()
+    """The IKE_SA on which it may answer, if what it says matters."""
+    redirect: Redirect | None = None
+    remote: Endpoint | None = None
+    """Where the client was heard since its owner fell silent."""
+    called_ns: int = 0
+    sendings: int = 0
+    told: bool = False
+    """True once the client was told to come, and may have obeyed."""
+    held_until_ns: int | None = None
+    """None for one that was never held."""
+
+    @classmethod
+    def of(cls, record: ClientRecord) -> Attempt:
+        """One that has not begun."""
+        return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
+
+    @property
+    def may_be_overtaken(self) -> bool:
+        """True if it is so old that others may hold the record in versions that were never seen here."""
+        return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
+
+
+class Handover(msgspec.Struct, eq=False):
+    """A planned move, or a call back."""
+
+    target: Holder
+    """To whom it is offered, or who has called it."""
+    epoch: Epoch | None = None
+    """As offered."""
+    began_ns: int = 0
+    reserved: Redirect | None = None
+    """With message IDs that are left to the target: the client has to get over them if it stays."""
+    is_reserved: bool = False
+    """Our IKE daemon leaves those out."""
+    serves: bool = False
+    """The target says that it serves the client. It may say so before it says that it owns it: of that it
+    tells when there are copies."""
+    left: tuple[ClientRecord, Rival] | None = None
+    """Once the target owns it: our last record, and the target's ownership."""
+
+    # How the client is called back.
+    is_called: bool = True
+    """False if the target never told the client to come, on this IKE_SA."""
+    next_message_id: int = 0
+    rival: Rival | None = None
+    """To whom the client is left unless it answers us."""
+    redirect: Redirect | None = None
+    sendings: int = 0
+    unsent: tuple[bytes, ...] | None = None
+    """Requests that wait until our IKE daemon is above their message IDs; None if it is."""
+
+    @property
+    def other(self) -> Holder:
+        """Who else may have the client."""
+        return self.target if self.rival is None else self.rival.holder
+
+    def left_by(self, gateway: Holder) -> None:
+        """Another gateway leaves the client to us: two must not leave it to each other."""
+        if self.rival is not None and self.rival.holder == gateway:
+            self.rival = None
+
+
+class Contest(msgspec.Struct, frozen=True):
+    """Another gateway owns the client too, and it has yet to decide."""
+
+    rival: Rival
+    since_ns: int
+
+
+class Whereabouts(msgspec.Struct, gc=False):
+    """Whether a client of ours is here, and who else may have it."""
+
+    heard_ns: int | None = None
+    """When it last proved that it speaks to us: by authentic ESP or IKE."""
+    heard_at: tuple[Endpoint, Endpoint] | None = None
+    """From where it spoke last, to us or to another gateway, and where its record had it then."""
+    contest: Contest | None = None
+    to_ask: Rival | None = None
+    """A gateway to which it has connected too, while it says nothing here: it is to be asked."""
+    heard_beside: ClientId | None = None
+    """Another gateway's connection of the same peer, in spite of which this one was heard here."""
+    older: frozenset[ClientId] = frozenset()
+    """Connections of its peer that were known when it connected here."""
+    beside: frozenset[ClientId] = frozenset()
+    """Other connections of its peer that its former gateway had when it fell silent."""
+    taken: ClientRecord | None = None
+    """The record as it was taken from its former owner, who may have SAs of it still."""
+    former: Holder | None = None
+    """That owner, until it tells the last numbers of its kernel."""
+    called_ns: int = 0
+    """When it was last told to stay here."""
+    stayed_ns: int | None = None
+    """When it last stayed though it was to be moved."""
+
+    def is_heard_since(self, since_ns: int) -> bool:
+        """True if it spoke to us after that time."""
+        return self.heard_ns is not None and self.heard_ns > since_ns
+
+
+class Call(msgspec.Struct, frozen=True):
+    """Another gateway, which took us for dead, has told the client to come."""
+
+    taker: Holder
+    next_message_id: int
+    """That the client expects of its gateway, as far as the taker knew."""
+    ended_ns: int = 0
+    """When the taker left the client to us, or was lost."""
+    was_told: bool = True
+    """False if the other gateway only heard it: one that has changed its network asks all gateways that it
+    knows, and stays with the one that answers."""
+
+
+class OthersClaims(msgspec.Struct, eq=False):
+    """Claims of other replicas, since the record became what it is: see `TakerNumbers`."""
+
+    epoch: Epoch
+    known: dict[int, int]
+    """Ceilings without any claim."""
+    open: dict[BootId, tuple[Epoch, dict[int, int]]] = msgspec.field(default_factory=dict)
+    """Of each claimer that may be sending, its last claim."""
+    raised: dict[int, int] = msgspec.field(default_factory=dict)
+    """The highest ceilings that were claimed: those in the record, if it has no higher ones."""
+
+
+# What have IKE daemon and kernel?
+
+
+class Released(msgspec.Struct):
+    """A client that was left to whoever has a copy."""
+
+    epoch: Epoch
+    next_message_id: int
+    counters: tuple[SaCounters, ...] | None = None
+    """Its last numbers, once it is taken out."""
+
+
+class Installed(msgspec.Struct, gc=False):
+    """What IKE daemon and kernel have of a client."""
+
+    # In a takeover.
+    provisional: ClientState | None = None
+    """What they have for it, or will have."""
+    is_late: bool = False
+    """True from its answer until they have it, if they had nothing, or something else."""
+    lost_by_ike_daemon: bool = False
+    """True if the IKE daemon began anew since it got the client."""
+
+    # While it is ours.
+    found_ns: int | None = None
+    """When it was adopted from an earlier boot of ours, if it was."""
+    found_expecting: SentRequest | None = None
+    """What the IKE daemon waited for then, if it had taken the client over: it may never have answered it."""
+    is_lost: bool = False
+    """True if neither of them serves it any more."""
+    unusable: frozenset[int] = frozenset()
+    """Outbound SPIs of keys of which we have no number: nothing is sent before they are replaced."""
+    rekey_wait_ns: int = 0
+    """How long the IKE daemon has for that, before it is reminded."""
+    raising: dict[int, tuple[NumberRange, int]] | None = None
+    """By outbound SPI: numbers that the kernel gets when the replicas know of them, and when at last."""
+
+    # Afterwards.
+    successor: Rival | None = None
+    """While it is being taken out: its owner, who gets the last numbers."""
+    released: Released | None = None
+    """The same until it is known who owns it."""
+
+
+# Which IKE requests are expected?
+
+
+class IkeWindow(msgspec.Struct, gc=False):
+    """The message IDs that client and IKE daemon expect, since another gateway had the client."""
+
+    ike_sa: IkeSpis
+    first_asked: int | None = None
+    """Of the first request of an IKE daemon that was started anew, until the client answers it."""
+    is_found: bool = False
+    """True if that IKE daemon went on, and we began anew: nobody knows what the client has yet to take."""
+    made_up_ns: int | None = None
+    """When such a client was sent what it may have missed, until it answers the IKE daemon."""
+    answered: int = 0
+    """The client has answered all that the IKE daemon asked below this one."""
+    expected: int | None = None
+    """What the IKE daemon waits for by the record; None once it has taken a request of the client."""
+    ignored: int | None = None
+    """Of the client's last request that it did not wait for, until it takes that."""
+    told_ns: int = 0
+    """When it will have told what it is asking the client now."""
+
+    def taken_below(self, message_id: int) -> bool:
+        """The IKE daemon waits for that one now. True if it has just taken what it had ignored."""
+        if message_id == self.expected:
+            return False
+        self.expected = None
+        if self.ignored is None or self.ignored >= message_id:
+            return False
+        self.ignored = None
+        return True
+
+    @property
+    def first_unanswered(self) -> int:
+        """Answers to earlier requests say nothing new."""
+        return self.answered if self.first_asked is None else min(self.first_asked, self.answered)
+
+
+class Behind(msgspec.Struct, eq=False):
+    """Requests of our own that the client was sent, and has yet to take."""
+
+    redirect: Redirect
+    taker: Holder | None
+    """Whom it may have obeyed, if it was called back in vain."""
+    was_called: bool
+    """False if nobody can have called it away."""
+    sendings: int = 0
+    told_ns: int = 0
+    """By then our IKE daemon has heard which message IDs are used: nothing is sent before."""
+
+
+class Case(msgspec.Struct, eq=False, gc=False):
+    """One client. There may be very many: nothing in it can be part of a cycle."""
+
+    client: ClientId
+
+    state: State = State.KEPT
+    cause: Event = Event.DISOWNED
+    """What led to the state."""
+    in_takeover: Attempt | None = None
+    in_ownership: OwnedRecord | None = None
+    in_move: Handover | None = None
+    whereabouts: Whereabouts = msgspec.field(default_factory=Whereabouts)
+    open_call: Call | None = None
+    """One whose end the taker has yet to tell."""
+    ended_call: Call | None = None
+    """One that we have yet to undo."""
+    claims: OthersClaims | None = None
+    twin: ClientRecord | None = None
+    """Its copy, if that was to be installed and has the IKE_SA of a client of ours."""
+
+    installed: Installed = msgspec.field(default_factory=Installed)
+
+    ike_window: IkeWindow | None = None
+    """None for a client that nobody else had, or that was always in step."""
+    behind: Behind | None = None
+
+    @property
+    def attempt(self) -> Attempt:
+        assert self.in_takeover is not None
+        return self.in_takeover
+
+    @property
+    def handover(self) -> Handover:
+        assert self.in_move is not None
+        return self.in_move
+
+    @property
+    def owned(self) -> OwnedRecord:
+        """Its record under our latest epoch, and what each replica has of that."""
+        assert self.in_ownership is not None
+        return self.in_ownership
+
+    @property
+    def record(self) -> ClientRecord:
+        """Of a client that is ours, as all that follows."""
+        return self.owned.record
+
+    @property
+    def ike_sa(self) -> IkeSa:
+        return self.owned.record.state.ike_sa
+
+    @property
+    def remote(self) -> Endpoint:
+        """Where the client hears us. One that has roamed is there before the IKE daemon knows: it may be
+        waiting for an answer, or ignored."""
+        known, heard_at = self.ike_sa.remote, self.whereabouts.heard_at
+        return heard_at[0] if heard_at is not None and heard_at[1] == known else known
+
+    def note_heard_at(self, source: Endpoint) -> None:
+        """It counts until the IKE daemon tells of another address."""
+        self.whereabouts.heard_at = (source, self.ike_sa.remote)
+
+    @property
+    def window(self) -> IkeWindow | None:
+        """`ike_window`, if that is not the one of an earlier IKE_SA."""
+        window = self.ike_window
+        return window if window is not None and window.ike_sa == self.ike_sa.spis else None
+
+    @property
+    def is_asked(self) -> bool:
+        """True if the IKE daemon is known to wait for an answer of the client."""
+        window = self.window
+        return window is not None and self.ike_sa.message_id_initiator > window.answered
+
+    @property
+    def has_question(self) -> bool:
+        """True if the client waits for an answer that it will get on this IKE_SA alone."""
+        return self.ike_window is not None and self.ike_window.ignored is not None
+
+    @property
+    def is_ours(self) -> bool:
+        """From its answer on, and until a target has it."""
+        return self.in_ownership is not None
+
+    @property
+    def is_contested(self) -> bool:
+        return self.whereabouts.contest is not None
+
+    @property
+    def is_leaving(self) -> bool:
+        """True while a client that is ours no more is being taken out: what is said of it is late."""
+        return self.state is State.LEAVING or self.installed.successor is not None
+
+    @property
+    def is_remembered(self) -> bool:
+        """True if something is known of it that matters should it be ours, or be taken over, one day."""
+        return bool(self.open_call or self.ended_call or self.claims or self.installed.released)
+
+    def end_what_is_over(self) -> None:
+        """Of a takeover or a move."""
+        if self.in_takeover is not None and self.state not in IN_TAKEOVER:
+            self.in_takeover = self.installed.provisional = None
+            self.installed.is_late = self.installed.lost_by_ike_daemon = False
+        if self.in_move is not None and self.state not in IN_MOVE:
+            self.in_move = None
+
+    def end_ownership(self) -> None:
+        """It has lasted over all epochs of ours."""
+        self.in_ownership = self.ike_window = self.behind = None
+        self.whereabouts = Whereabouts()
+        installed = self.installed
+        installed.found_ns = installed.found_expecting = installed.raising = None
+        installed.is_lost, installed.unusable = False, frozenset()

@@ -1,0 +1,302 @@
+"""All cases of this gateway: the table of states.py at work, one heap of deadlines, and what has changed.
+
+Parts say once, when they are made, what they do when a client enters a state and when it has waited in it.
+Whoever learns of something fires an event. At the end of the run `core/joint_rules.py` looks at every case
+that has changed, whatever changed it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from enum import IntEnum, auto
+
+from gossipsa.core.timers import Timers
+from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
+from gossipsa.replication.client_index import ClientIndex
+from gossipsa.replication.owned_record import OwnedRecord
+from gossipsa.replication.record import ClientRecord
+from gossipsa.replication.replicator import Replicator
+from gossipsa.takeover.case import Attempt, Case, Handover
+from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, TRANSITIONS, Event, State
+
+REMEMBERED_MAX = 65_536
+"""Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
+_DUE_AT_ONCE = 64
+"""Then whatever else a gateway has to do has its turn."""
+
+Action = Callable[[Case, int], None]
+"""Takes a case, and the time in nanoseconds."""
+
+
+class Due(IntEnum):
+    """What is done with a client when the time has come."""
+
+    STATE = auto()
+    """It has waited long enough in its state: see `Cases.when_waited`."""
+    CONTEST = auto()
+    """conflict.py: it has said nothing since another gateway owns it too, and is yielded."""
+    CALL_BACK = auto()
+    """moves/calls_back.py: it has said nothing since another gateway left it to us."""
+    UNTAKEN = auto()
+    """message_ids/used.py: it is sent again what it has yet to take of our requests."""
+    UNANSWERED = auto()
+    """message_ids/windows.py: it has not answered our IKE daemon, and is sent what it may have missed."""
+    IGNORED = auto()
+    """message_ids/windows.py: our IKE daemon is told of a request of it that it does not take."""
+    CEILING = auto()
+    """numbers.py: a replica that does not acknowledge a raised ceiling is awaited no longer."""
+    NEW_IKE_SA = auto()
+    """numbers.py: the IKE_SA with which it came by its ticket is replaced."""
+    NEW_KEYS = auto()
+    """tickets/awaited_keys.py: our IKE daemon is asked again for keys with which it can be served."""
+
+
+class Deadlines:
+    """A client has at most one of each name. That of its state ends with the state; any other may outlive
+    its reason, and its action looks first."""
+
+    def __init__(self) -> None:
+        self._timers: Timers[tuple[Due, Case]] = Timers()
+        self._actions: dict[Due, Action] = {}
+
+    def on(self, due: Due, action: Action) -> None:
+        self._actions[due] = action
+
+    def set(self, due: Due, case: Case, deadline_ns: int) -> None:
+        """Sets or replaces one."""
+        self._timers.set((due, case), deadline_ns)
+
+    def cancel(self, due: Due, case: Case) -> None:
+        self._timers.cancel((due, case))
+
+    def has(self, due: Due, case: Case) -> bool:
+        return (due, case) in self._timers
+
+    def next_deadline_ns(self) -> int | None:
+        return self._timers.next_deadline_ns()
+
+    def tick(self, *, now_ns: int) -> None:
+        """Does what is due, the earliest first. One by one: what is done may cancel the next."""
+        for _ in range(_DUE_AT_ONCE):
+            found = self._timers.pop_due(now_ns, at_most=1)
+            if not found:
+                return
+            due, case = found[0]
+            self._actions[due](case, now_ns)
+
+
+class Cases:
+    """Of every client that is ours, and of every other one of which something is open or known."""
+
+    def __init__(self, replicator: Replicator) -> None:
+        self._replicator = replicator
+        self.deadlines = Deadlines()
+        self.deadlines.on(Due.STATE, lambda case, now_ns: self._waited[case.state](case, now_ns))
+        self._cases: dict[ClientId, Case] = {}
+        self._changed: dict[ClientId, Case] = {}
+        self._remembered: dict[ClientId, None] = {}
+        self._takeovers: dict[ClientId, Case] = {}
+        self._moves: dict[ClientId, Case] = {}
+        self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
+        self.counts: Counter[State] = Counter()
+        """How many are in each state of a takeover or a move."""
+        self._entered: dict[tuple[State | None, State], Action] = {}
+        self._waited: dict[State, Action] = {}
+        self._left: dict[State, Callable[[Case], object]] = {}
+
+    def __len__(self) -> int:
+        return len(self._cases)
+
+    def __iter__(self) -> Iterator[Case]:
+        return iter(self._cases.values())
+
+    # What parts do
+
+    def when_entered(self, state: State, action: Action, *, since: Iterable[State | None] = (None,)) -> None:
+        """`since`: from which states, if not from any that nobody names."""
+        self._entered.update({(before, state): action for before in since})
+
+    def when_waited(self, state: State, action: Action) -> None:
+        """When the time of `wait` has come."""
+        self._waited[state] = action
+
+    def when_left(self, state: State, action: Callable[[Case], object]) -> None:
+        """For queues and slots, of which a client has a place while it is in a state."""
+        self._left[state] = action
+
+    # Finding them
+
+    def get(self, client: ClientId) -> Case | None:
+        return self._cases.get(client)
+
+    def open(self, client: ClientId) -> Case:
+        """The case of a client of which something is to be noted; a new one if it has none."""
+        case = self._cases.get(client)
+        if case is None:
+            case = self._cases[client] = Case(client)
+        self._changed[client] = case
+        return case
+
+    def ours(self, client: ClientId | None) -> Case | None:
+        case = self._cases.get(client) if client is not None else None
+        return case if case is not None and case.in_ownership is not None else None
+
+    def all_ours(self) -> Iterator[Case]:
+        return (self._cases[owned.record.client] for owned in self._replicator.owned())
+
+    def being_taken(self, client: ClientId) -> Case | None:
+        return self._takeovers.get(client)
+
+    def takeovers(self) -> Iterator[Case]:
+        """In the order in which they began. They may end meanwhile."""
+        return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
+
+    def moves(self) -> Iterator[Case]:
+        """The same of moves."""
+        return (case for case in tuple(self._moves.values()) if case.client in self._moves)
+
+    @property
+    def moving(self) -> int:
+        """How many of those there are."""
+        return len(self._moves)
+
+    def is_leaving(self, client: ClientId) -> bool:
+        case = self._cases.get(client)
+        return case is not None and case.is_leaving
+
+    def listen(self, case: Case, *spis: IkeSpis) -> None:
+        """Lets what a client says on these IKE_SAs, and no others, find its way to its takeover."""
+        self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
+        case.attempt.spis = spis
+
+    def listening_on(self, spis: IkeSpis) -> list[Case]:
+        return [self._cases[client] for client in self._by_ike_sa.of(spis)]
+
+    # Beginnings and ends
+
+    def create(self, client: ClientId, state: ClientState) -> Case:
+        """A client has connected to our own IKE daemon."""
+        return self._note_owned(self._replicator.create(client, state))
+
+    def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> Case:
+        """See `Replicator.own`. A new epoch of ours takes along all that is known of the client."""
+        return self._note_owned(self._replicator.own(record, former=former))
+
+    def disown(
+        self, case: Case, *, successor: GatewayName | None = None, is_released: bool = False, now_ns: int = 0
+    ) -> ClientRecord:
+        """See `Replicator.disown`. Returns our last record."""
+        record = case.record
+        self._replicator.disown(case.client, successor=successor, is_released=is_released, now_ns=now_ns)
+        case.end_ownership()
+        self._follow_ownership(case)
+        return record
+
+    def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> Case:
+        """The client waits, and for nothing yet."""
+        case = self.open(client)
+        self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
+        case.in_takeover = attempt
+        self.fire(case, Event.BEGUN, now_ns=now_ns)
+        return case
+
+    def begin_move(self, case: Case, handover: Handover, event: Event, *, now_ns: int) -> None:
+        """Of a client with which nothing is being done."""
+        assert case.state is State.OURS
+        case.in_move = handover
+        self.fire(case, event, now_ns=now_ns)
+
+    # The table at work
+
+    def fire(self, case: Case, event: Event, *, now_ns: int) -> None:
+        """Something happened to a client. What the table does not know in its state changes nothing."""
+        before = case.state
+        if self._step(case, event):
+            action = self._entered.get((before, case.state)) or self._entered.get((None, case.state))
+            if action is not None:
+                action(case, now_ns)
+            self._follow_ownership(case)
+
+    def wait(self, case: Case, *, until_ns: int) -> None:
+        """In its state, unless something happens before."""
+        self.deadlines.set(Due.STATE, case, until_ns)
+
+    def _step(self, case: Case, event: Event) -> bool:
+        before = case.state
+        after = TRANSITIONS[before].get(event)
+        if after is None:
+            return False
+        self.deadlines.cancel(Due.STATE, case)
+        if (left := self._left.get(before)) is not None:
+            left(case)
+        case.state, case.cause = after, event
+        self._changed[case.client] = case
+        for states, members in ((IN_TAKEOVER, self._takeovers), (IN_MOVE, self._moves)):
+            if before in states:
+                self.counts[before] -= 1
+            if after in states:
+                self.counts[after] += 1
+                members[case.client] = case
+            else:
+                members.pop(case.client, None)
+        if case.in_takeover is not None and after not in IN_TAKEOVER:
+            self.listen(case)
+        return True
+
+    def _note_owned(self, owned: OwnedRecord) -> Case:
+        case = self.open(owned.record.client)
+        case.in_ownership = owned
+        self._follow_ownership(case)
+        return case
+
+    def _follow_ownership(self, case: Case) -> None:
+        """A takeover goes on to its end whoever owns the client; every other state says who does."""
+        self._changed[case.client] = case
+        self._step(case, Event.OWNED if case.is_ours else Event.DISOWNED)
+        case.end_what_is_over()
+
+    # What has changed
+
+    def note_changed(self, case: Case) -> None:
+        """Something else than its state or its owner."""
+        self._changed[case.client] = case
+
+    def note_copied(self, client: ClientId) -> None:
+        """A replica has the latest version of an owned client's record."""
+        case = self._cases[client]
+        # Of very many, few wait for that.
+        if case.installed.is_lost or case.installed.raising:
+            self._changed[client] = case
+
+    def changed(self) -> tuple[Case, ...]:
+        """Since the last call of `take_changed`."""
+        return tuple(self._changed.values())
+
+    def take_changed(self) -> tuple[Case, ...]:
+        changed = self.changed()
+        self._changed.clear()
+        return changed
+
+    def close_if_over(self, case: Case) -> None:
+        """A case ends when nothing is open about it, and nothing is known."""
+        client = case.client
+        if case.state is not State.KEPT or case.is_leaving or client in self._changed:
+            self._remembered.pop(client, None)
+        elif case.is_remembered:
+            self._remembered[client] = None
+            if len(self._remembered) > REMEMBERED_MAX:
+                self._forget_oldest()
+        elif self._cases.get(client) is case:
+            self._remembered.pop(client, None)
+            del self._cases[client]
+
+    def _forget_oldest(self) -> None:
+        client = next(iter(self._remembered))
+        del self._remembered[client]
+        case = self._cases.get(client)
+        if case is not None and case.state is State.KEPT and not case.is_leaving:
+            del self._cases[client]
+            self._changed.pop(client, None)
+            self.deadlines.cancel(Due.CALL_BACK, case)
