@@ -3,6 +3,10 @@
 What is granted is a promise: who grants yields, and claims under a higher epoch if at all. Claims only make
 it rare that two gateways call one client; no number depends on them. So a holder that does not answer is
 not awaited for long.
+
+But of very many clients each near replica takes a share, and may be seconds behind with what it is asked.
+Without its answers both would call the same clients, and be slower for it. So it is awaited as long as it is
+heard at work.
 """
 
 from __future__ import annotations
@@ -24,11 +28,14 @@ from gossipsa.takeover.messages import (
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.states import CLAIMED, PAST_CLAIM, Event, State
+from gossipsa.takeover.turns import SHARED_MIN
 
 _ANSWER_MAX_NS = 500_000_000
 """Whoever takes longer is not reached by us, or is found dead soon."""
 _WORK_MAX_NS = 20_000_000
 """The same a client, if many are claimed: the holder takes over as many itself."""
+_AT_WORK_NS = 10_000_000_000
+"""A taker of very many clients that neither claims nor answers for so long is at work no more."""
 
 
 class Claims(Part):
@@ -40,6 +47,8 @@ class Claims(Part):
         self._dead_gateways = dead_gateways
         self._answer_ns: dict[GatewayName, int] = {}
         """How long each holder took to answer last: who has much to do is slow, and not gone."""
+        self._at_work_until_ns: dict[GatewayName, int] = {}
+        """Of takers of very many clients."""
         self._cases.when_entered(State.CLAIMING, self._claim)
         self._cases.when_waited(State.CLAIMING, self._go_on_unanswered)
 
@@ -76,6 +85,7 @@ class Claims(Part):
         return {name: None for name in names if name != self._me.gateway}
 
     def hear_answers(self, sender: Holder, message: AnswerClaims, *, now_ns: int) -> None:
+        self._hear_at_work(sender.gateway, now_ns)
         for answer in message.answers:
             case = self._cases.being_taken(answer.client)
             if case is None or case.attempt.epoch != answer.claimed:
@@ -104,10 +114,18 @@ class Claims(Part):
 
     def _go_on_unanswered(self, case: Case, now_ns: int) -> None:
         """Holders that do not answer are dropped, not awaited (rule R3)."""
+        until_ns = max(self._at_work_until_ns.get(name, 0) for name in case.attempt.asked)
+        if now_ns < until_ns:
+            self._cases.wait(case, until_ns=until_ns)
+            return
         for name in case.attempt.asked:
             self._note_answer_time(case.attempt, name, now_ns)
         self._outbox.report("claim-unanswered", client=case.client, count=len(case.attempt.asked))
         self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+
+    def _hear_at_work(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
+        if has_many or now_ns < self._at_work_until_ns.get(name, 0):
+            self._at_work_until_ns[name] = now_ns + _AT_WORK_NS
 
     def _note_answer_time(self, attempt: Attempt, name: GatewayName, now_ns: int) -> None:
         """A holder took so long to answer, or has not answered yet."""
@@ -123,6 +141,7 @@ class Claims(Part):
 
     def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
         """Another taker is told which of these clients it may have."""
+        self._hear_at_work(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         answers = []
         for claim in message.claims:
             verdict, known = self._judge(sender, claim, message.owner, now_ns)
@@ -142,6 +161,7 @@ class Claims(Part):
 
     def rival_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Whatever a gateway was taking over, it takes over no more."""
+        self._at_work_until_ns.pop(name, None)
         for case in self._cases.takeovers():
             if case.attempt.rival == name:
                 case.attempt.has_lost_rival = True

@@ -25,6 +25,8 @@ from gossipsa.replication.packed_record import PackedRecord
 from gossipsa.replication.store import RecordStore
 from gossipsa.takeover.part import Part, Shared
 
+SHARED_MIN = 256
+"""Fewer clients are with the nearest replica as soon as with several."""
 _MS = 1_000_000
 _TURN_MARGIN_NS = 250 * _MS
 _TURN_JITTER_NS = 50 * _MS
@@ -75,7 +77,7 @@ class Turns(Part):
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Another gateway is at a client of a dead one."""
-        at_work_ns = _AT_WORK_WITH_MANY_NS if self._store.count_of(owner) > _SHARED_MIN else _AT_WORK_NS
+        at_work_ns = _AT_WORK_WITH_MANY_NS if self._store.count_of(owner) > SHARED_MIN else _AT_WORK_NS
         self._at_work_until_ns[owner, by] = max(
             now_ns + at_work_ns, self._at_work_until_ns.get((owner, by), 0)
         )
@@ -96,10 +98,6 @@ class Turns(Part):
 
     def _is_there(self, holder: Holder) -> bool:
         return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
-
-
-_SHARED_MIN = 256
-"""Fewer clients are with the nearest replica as soon as with several."""
 
 
 class _Line:
@@ -191,7 +189,7 @@ class Unbegun:
     def _shares(self, kept: PackedRecord, clients: int, ours: _Line, now_ns: int) -> list[_Line]:
         """The lines of clients like this one, so many of them: one, or one a replica."""
         replicas, address = kept.replicas, kept.address
-        sharing = self._turns.sharing(replicas, address) if clients > _SHARED_MIN else []
+        sharing = self._turns.sharing(replicas, address) if clients > SHARED_MIN else []
         shares = []
         for order in [tuple(dict.fromkeys((first, *replicas))) for first in sharing] or [replicas]:
             wait_ns = self._turns.wait_ns(order, address)

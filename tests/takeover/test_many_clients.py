@@ -6,9 +6,9 @@ from collections import Counter
 from itertools import islice
 
 from gossipsa.core.effects import InstallClient, Report
-from gossipsa.core.inputs import ClientFailed
+from gossipsa.core.inputs import ClientFailed, ClientInstalled
 from gossipsa.identifiers import ClientId
-from tests.bench.state.planning import OWNER, TAKER, mesh_with_clients
+from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients
 
 _CLIENTS = 1_280
 _FAILED_AT_ONCE = 10
@@ -81,3 +81,37 @@ def test_status_counts_those_that_wait_as_it_lists_them() -> None:
         assert status.roles == Counter(client.role for client in status.clients)
         seen.update(status.roles)
     assert {"replica", "waiting", "yielded"} <= seen
+
+
+def installed_by_each(cores, *, for_s):
+    """Clients are installed at once, and keep silent: each takes its slot for a while."""
+    installed = {name: [] for name in cores.cores}
+    for step in cores.run(for_ns=for_s * _S):
+        effects = list(step.effects)
+        for effect in effects:
+            if isinstance(effect, InstallClient):
+                installed[step.name].append(effect.client)
+                effects += cores.give(
+                    step.name, ClientInstalled(client=effect.client, epoch=effect.epoch)
+                ).effects
+    return installed
+
+
+def test_takers_that_hear_each_other_seconds_late_do_not_take_the_same_clients() -> None:
+    """Found with 1,000 real clients on a busy processor: both took 400 of them."""
+    cores = mesh_with_clients(_CLIENTS, cost_ns=100_000)
+    cores.kill(OWNER)
+    cores.frame_delay_ns = 4 * _S
+    installed = installed_by_each(cores, for_s=90)
+    assert installed[OTHER]
+    assert len({*installed[TAKER], *installed[OTHER]}) == len(installed[TAKER] + installed[OTHER]) == _CLIENTS
+
+
+def test_taker_that_is_heard_no_more_is_not_awaited_for_long() -> None:
+    cores = mesh_with_clients(_CLIENTS, cost_ns=100_000)
+    cores.kill(OWNER)
+    first = installed_by_each(cores, for_s=2)
+    assert first[OTHER]
+    cores.frame_delay_ns = 3_600 * _S
+    later = installed_by_each(cores, for_s=20)
+    assert len(later[TAKER]) > _CLIENTS // 4

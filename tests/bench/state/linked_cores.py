@@ -63,6 +63,8 @@ class LinkedCores:
 
     def __init__(self, names: tuple[str, ...], *, cost_ns: int | None = None) -> None:
         self.cost_ns = cost_ns
+        self.frame_delay_ns = 0
+        """How long frames wait in streams and queues; may be raised."""
         self.now_ns = 1_000_000_000
         self._random = Random(7)
         self._endpoints = {
@@ -134,7 +136,7 @@ class LinkedCores:
                 received = DatagramReceived(source=self._endpoints[name], data=data)
                 self._put(self._names[destination], received, at_ns)
             case SendFrame(destination=destination, data=data) if destination in self._names:
-                self._put(self._names[destination], FrameReceived(data=data), at_ns)
+                self._put(self._names[destination], FrameReceived(data=data), at_ns + self.frame_delay_ns)
             case AdoptClients():
                 self._put(name, ClientsAdopted(clients=(), absent=(), counters=()), at_ns)
                 self._put(name, IkeDaemonStarted(resumed=False), at_ns)
