@@ -234,7 +234,6 @@ class Clients:
             connections=connections,
             newcomers=self._newcomers,
             rekeys=self._rekeys,
-            returns=self._returns,
         )
 
     def __len__(self) -> int:
@@ -424,7 +423,6 @@ class Clients:
             ):
                 self._audits.hear(sender, message)
             case takeover.Claim():
-                self._own_clients.hear_claim(sender, message, now_ns=now_ns)
                 self._coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
             case takeover.AnswerClaims():
                 self._coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
@@ -698,9 +696,8 @@ class Clients:
             self._used_message_ids.catch_up(answered, answered.attempt.redirect, now_ns=now_ns)
         case = self._cases.ours(self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
-            late = self._used_message_ids.ike_received(case, header, data, now_ns=now_ns)
-            if late is not None:
-                self._calls_back.answered_late(case, late, now_ns=now_ns)
+            if self._used_message_ids.ike_received(case, header, data, now_ns=now_ns):
+                self._calls_back.answered_late(case, now_ns=now_ns)
             self._calls_back.ike_received(case, data, now_ns=now_ns)
             self._ike_windows.hear_from(case, header, data, source, now_ns=now_ns)
             self._ike_windows.hear(case, header, data, now_ns=now_ns)

@@ -19,14 +19,12 @@ from gossipsa.identifiers import ClientId, Holder
 from gossipsa.moves.calls_back import CallsBack
 from gossipsa.replication.record import ClientRecord
 from gossipsa.restart.adoption import Adoption
-from gossipsa.restart.returns import Returns
 from gossipsa.takeover.announcer import Announcer
-from gossipsa.takeover.case import Case, OthersClaims
+from gossipsa.takeover.case import OthersClaims
 from gossipsa.takeover.connections import Connections
 from gossipsa.takeover.installing import message_ids_for
 from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import State
 from gossipsa.tickets.newcomers import Newcomers
 
 
@@ -44,7 +42,6 @@ class JointRules(Part):
         connections: Connections,
         newcomers: Newcomers,
         rekeys: PacedRekeys,
-        returns: Returns,
     ) -> None:
         super().__init__(shared)
         self._adoption = adoption
@@ -54,7 +51,6 @@ class JointRules(Part):
         self._connections = connections
         self._newcomers = newcomers
         self._rekeys = rekeys
-        self._returns = returns
 
     def before_slots(self, *, now_ns: int) -> None:
         """Before further clients are installed or offered."""
@@ -80,7 +76,8 @@ class JointRules(Part):
                 self._end_twin(twin, now_ns)
         for client in self._replicator.take_succeeded():
             if (ours := self._cases.ours(client)) is not None:
-                self._tell_of_epoch(ours)  # J6
+                self._announcer.tell_former(client)  # J6
+                self._newcomers.came(client)
                 if self._told_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
                     self._adoption.lost(client, ours.record.epoch)
 
@@ -98,16 +95,6 @@ class JointRules(Part):
                 next_message_id=min(message_ids_for(twin, is_living=True) or (0,)),
                 now_ns=now_ns,
             )
-
-    def _tell_of_epoch(self, case: Case) -> None:
-        if (
-            case.state is State.ACTIVATING
-            and case.record.epoch == case.attempt.epoch
-            and case.whereabouts.taken
-        ):
-            self._returns.taken_over(case.whereabouts.taken)
-        self._announcer.tell_former(case.client)
-        self._newcomers.came(case.client)
 
     def _is_of_copy(self, client: ClientId, claims: OthersClaims) -> bool:
         """Claims say nothing of the record of a later owner."""

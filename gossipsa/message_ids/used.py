@@ -16,7 +16,6 @@ from collections.abc import Sequence
 from gossipsa.calls.redirect import Redirect
 from gossipsa.core.effects import ActivateClient
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import Holder
 from gossipsa.ikev2.header import Header
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest
@@ -88,7 +87,6 @@ class UsedMessageIds(Part):
         case: Case,
         redirect: Redirect,
         *,
-        taker: Holder | None = None,
         was_called: bool = True,
         is_told: bool = True,
         now_ns: int,
@@ -96,11 +94,10 @@ class UsedMessageIds(Part):
         """No redirect is under way any more: the client is to take all requests that it was sent.
 
         Args:
-            taker: whom it may have obeyed, if it did not answer us.
             was_called: False if nobody can have called it away.
             is_told: False if our IKE daemon is yet to hear which message IDs are used.
         """
-        case.behind = Behind(redirect, taker, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
+        case.behind = Behind(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
         self._note(case, redirect)
         self.send(case, now_ns)
 
@@ -185,15 +182,12 @@ class UsedMessageIds(Part):
         behind, case.behind = case.behind, None
         return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
 
-    def ike_received(self, case: Case, header: Header, data: bytes, *, now_ns: int) -> Behind | None:
-        """Perhaps an answer of a client that is behind.
-
-        Returns:
-            What it was behind with, if it was called back in vain and has heard that after all.
-        """
+    def ike_received(self, case: Case, header: Header, data: bytes, *, now_ns: int) -> bool:
+        """Perhaps an answer of a client that is behind. True if it was called back in vain, and has heard
+        that after all."""
         behind = case.behind
         if behind is None or not header.is_response:
-            return None
+            return False
         redirect = behind.redirect
         expected, was_answered = redirect.next_message_id, redirect.answered_message_id is not None
         is_answer = redirect.hear(data)
@@ -202,7 +196,7 @@ class UsedMessageIds(Part):
             self._replicator.note_obeyed(case.client, redirect.answered)
         if redirect.next_message_id > expected:
             self.begin_again(case, now_ns=now_ns)
-        return behind if is_answer and not was_answered and behind.was_called else None
+        return is_answer and not was_answered and behind.was_called
 
     def begin_again(self, case: Case, *, now_ns: int) -> None:
         """A client is in reach, or is heard elsewhere: it is asked as often as at first."""

@@ -20,7 +20,7 @@ import msgspec
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
 from gossipsa.message_ids.used import UsedMessageIds
-from gossipsa.takeover.case import Behind, Call, Case, Handover, Rival
+from gossipsa.takeover.case import Call, Case, Handover, Rival
 from gossipsa.takeover.cases import Due
 from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.takeover.messages import OfferAnswer, OfferOutcome
@@ -257,15 +257,15 @@ class CallsBack(Part):
                 # Else it was not looked for under the message IDs that another gateway's call leaves.
                 case.whereabouts.called_ns = now_ns
             if cause is Event.ANSWERED:
-                other = rival or _as_rival(handover.target, case)
+                # The target may have taken the client, and not said so.
+                target = handover.target
+                other = rival or Rival(target.gateway, Epoch(case.record.epoch.counter + 1, target.boot))
                 self._conflicts.overtake(case, other, last_redirect=redirect.answered, now_ns=now_ns)
                 was_left_to_us = case.ended_call is not None
                 if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
                     # It may have obeyed another gateway under these keys: its answer ends all calls back.
                     self._ceilings.go_above_target(case, now_ns=now_ns)
-            self._used_message_ids.catch_up(
-                case, redirect, taker=handover.target, is_told=handover.unsent is None, now_ns=now_ns
-            )
+            self._used_message_ids.catch_up(case, redirect, is_told=handover.unsent is None, now_ns=now_ns)
         elif handover.reserved is not None:
             self._used_message_ids.catch_up(case, handover.reserved, was_called=False, now_ns=now_ns)
         self._outbox.report("client-kept", client=case.client, detail=cause.value)
@@ -273,11 +273,8 @@ class CallsBack(Part):
             # The client has yet to say whose it is.
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
-    def answered_late(self, case: Case, late: Behind, *, now_ns: int) -> None:
-        """A client that was called back in vain has heard it after all."""
-        if late.taker is not None:
-            rival = _as_rival(late.taker, case)
-            self._conflicts.overtake(case, rival, last_redirect=late.redirect.answered, now_ns=now_ns)
+    def answered_late(self, case: Case, *, now_ns: int) -> None:
+        """A client that was called back in vain has heard it after all. Its record says so to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
         self._outbox.report("client-kept", client=case.client, detail="answered late")
 
@@ -293,8 +290,3 @@ def _expected_by(case: Case, now_ns: int) -> Sequence[int]:
         return (first, first + 1, first + 2, first + 3)
     # The target may have used up some more than it heard answers to: one at least, if it has the client.
     return (first + 1, first + 2, first, first + 3)
-
-
-def _as_rival(taker: Holder, case: Case) -> Rival:
-    """A gateway that may have taken the client, and did not say so."""
-    return Rival(taker.gateway, Epoch(case.record.epoch.counter + 1, taker.boot))

@@ -41,14 +41,6 @@ class Returns(Part):
         if records:
             self._return(name, records, following=shard)
 
-    def taken_over(self, taken: ClientRecord) -> None:
-        """A client is ours now. Its former owner may have begun anew, and asked us, while we were taking it:
-        it did not hear of the client then, and may have its SAs.
-        """
-        former = self._peers.holder(taken.owner)
-        if former is not None and former.boot != taken.epoch.boot and self._peers.is_live(former.gateway):
-            self._return(former.gateway, [self._as_served_by(former.gateway, taken)])
-
     def hear_recall(self, sender: Holder, shard: int) -> None:
         """An owner that started anew asks for its records, from a shard on."""
         records, following = self._part_for(sender, shard)

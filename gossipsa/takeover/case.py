@@ -302,8 +302,6 @@ class Behind(msgspec.Struct, eq=False):
     """Requests of our own that the client was sent, and has yet to take."""
 
     redirect: Redirect
-    taker: Holder | None
-    """Whom it may have obeyed, if it was called back in vain."""
     was_called: bool
     """False if nobody can have called it away."""
     sendings: int = 0

@@ -217,7 +217,8 @@ class Cases:
             action = self._entered.get((before, case.state)) or self._entered.get((None, case.state))
             if action is not None:
                 action(case, now_ns)
-            self._follow_ownership(case)
+            if case.state not in IN_TAKEOVER:
+                self._follow_ownership(case)
 
     def wait(self, case: Case, *, until_ns: int) -> None:
         """In its state, unless something happens before."""

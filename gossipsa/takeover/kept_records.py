@@ -138,11 +138,10 @@ class KeptRecords(Part):
         record = copy.record
         known = self._store.peek(record.client)
         known_owner = known.owner if known is not None else sender.gateway
-        if known is not None and known_owner != sender.gateway:
-            latest = known.unpack()
-            if obeyed_later(latest.obeyed, record.obeyed):
-                # The sender has yet to hear of it, and may drop the record when its client falls silent.
-                return Ownership.of(latest)
+        latest = self._store.get(record.client) if known_owner != sender.gateway else None
+        if latest is not None and obeyed_later(latest.obeyed, record.obeyed):
+            # The sender has yet to hear of it, and may drop the record when its client falls silent.
+            return Ownership.of(latest)
         newer = self._store.put(copy)
         if newer is not None and newer.epoch > record.epoch:
             self._outbox.report("record-stale", gateway=sender.gateway, client=record.client)

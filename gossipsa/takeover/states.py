@@ -37,7 +37,12 @@ from collections.abc import Mapping
 from enum import Enum
 
 
-class State(Enum):
+class _Key(Enum):
+    # `Enum` hashes its name, in Python: a client that is taken over is looked up a hundred times.
+    __hash__ = object.__hash__
+
+
+class State(_Key):
     """Where a client stands."""
 
     KEPT = "kept"
@@ -58,7 +63,7 @@ class State(Enum):
     RECALLING = "recalling"
 
 
-class Event(Enum):
+class Event(_Key):
     """What can happen to it."""
 
     OWNED = "owned"

@@ -311,10 +311,6 @@ class Takeovers(Part):
         elif case.cause is Event.REFUSED:
             refusal = _refusal_of(attempt)
             self._outbox.report("client-refused", client=case.client, gateway=attempt.owner, detail=refusal)
-        elif case.cause is Event.OWNER_ALIVE:
-            attempt.over = True
-            # An earlier try may have told the client to come.
-            self._notices.leave_called_to(case, attempt.owner)
         if provisional is None:
             self._cases.fire(case, Event.REMOVED, now_ns=now_ns)
         else:

@@ -10,6 +10,7 @@ from gossipsa.replication.recall import RETURNED_MAX
 from gossipsa.replication.store import PARTS_MAX
 from gossipsa.swim.probe import OUTSTANDING_MAX
 from gossipsa.swim.settings import SwimSettings
+from gossipsa.takeover.cases import REMEMBERED_MAX
 from gossipsa.wire import sessions
 from tests.hostile.memory import containers_of
 from tests.hostile.rig import Rig
@@ -32,7 +33,9 @@ BOUNDS = {
     "ClientIndex.clients": PARTS_MAX,
     "ClientIndex.clients[]": PARTS_MAX,
     # Takeovers are of records in the store.
-    "Takeovers.attempts": PARTS_MAX,
+    "Cases.takeovers": PARTS_MAX,
+    "Cases.cases": PARTS_MAX + REMEMBERED_MAX,
+    "Cases.remembered": REMEMBERED_MAX,
     "Timers.deadlines": PARTS_MAX,
     "Timers.heap": 64 + 4 * PARTS_MAX,
     "LaneLedger.books": PARTS_MAX,

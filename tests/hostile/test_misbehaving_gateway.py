@@ -238,7 +238,7 @@ def test_claims_for_clients_that_nobody_holds_leave_nothing_behind(rig: Rig, evi
         ),
     )
     after = containers_of(rig.core)
-    assert after["Takeovers.attempts"] == before["Takeovers.attempts"]
+    assert after["Cases.cases"] == before["Cases.cases"]
     assert after["RecordStore.records"] == before["RecordStore.records"]
     assert_whole(rig)
 
@@ -404,7 +404,7 @@ def test_words_about_unknown_clients_change_nothing(rig: Rig, evil: Other) -> No
         * 10,
     )
     after = containers_of(rig.core)
-    for path in ("Takeovers.attempts", "RecordStore.records", "Replicator.owned", "LaneLedger.books"):
+    for path in ("Cases.cases", "RecordStore.records", "Replicator.owned", "LaneLedger.books"):
         assert after.get(path, 0) == before.get(path, 0)
     assert_whole(rig)
 

@@ -607,7 +607,7 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
         for answer in filter(None, map(client.hear, sent)):
             header = peek_header(answer)
             late = used.ike_received(move.case, header, answer, now_ns=move.now_ns)
-            assert late is None
+            assert not late
             move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
         if not sent:
             move.now_ns = move.next_deadline_ns()

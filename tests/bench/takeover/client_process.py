@@ -2,8 +2,8 @@
 
 Arguments: packets a second of each client. Prints its port, and reads the name of a file with the clients
 from standard input. Then they send. Further lines are questions, answered by one line of JSON each:
-`moved GATEWAY` tells how many have left the gateway at that endpoint; `saw GATEWAY STARTED KILLED ENDED` what
-they saw, with the gateway that was killed and times in nanoseconds.
+`moved GATEWAY` tells how many at least have left the gateway at that endpoint; `saw GATEWAY STARTED KILLED
+ENDED` what they saw, with the gateway that was killed and times in nanoseconds.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ class Crowd:
         self._udp = udp
         self._interval_ns = round(interval_s * 1e9)
         self.clients = [Client(client=client, state=state) for client, state in offered]
+        self.unmoved = list(self.clients)
         self._by_spi: dict[bytes, Client] = {}
         for client, (_, state) in zip(self.clients, offered, strict=True):
             self._by_spi[state.ike_sa.spis.initiator] = client
@@ -107,7 +108,10 @@ def _answer(crowd: Crowd, question: str) -> object:
     address, _, port = gateway.rpartition(":")
     killed = Endpoint(ip_address(address), int(port))
     if verb == "moved":
-        return sum(client.gateway != killed for client in crowd.clients)
+        # Asked many times a second, on the processors that are measured: each is seen to move once.
+        while crowd.unmoved and crowd.unmoved[-1].gateway != killed:
+            crowd.unmoved.pop()
+        return len(crowd.clients) - len(crowd.unmoved)
     started_at_ns, killed_at_ns, ended_at_ns = map(int, times)
     run = Run(
         killed=killed,
