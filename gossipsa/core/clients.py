@@ -423,6 +423,7 @@ class Clients:
             ):
                 self._audits.hear(sender, message)
             case takeover.Claim():
+                self._own_clients.hear_claim(sender, message, now_ns=now_ns)
                 self._coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
             case takeover.AnswerClaims():
                 self._coordinator.claims.hear_answers(sender, message, now_ns=now_ns)

@@ -14,7 +14,6 @@ from __future__ import annotations
 from gossipsa.identifiers import Epoch, GatewayName, Holder
 from gossipsa.replication.messages import RecordVersion, ReleaseRecords
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.announcer import Announcer
 from gossipsa.takeover.case import Attempt, Case
 from gossipsa.takeover.dead_gateways import DeadGateways
 from gossipsa.takeover.messages import (
@@ -42,12 +41,9 @@ _AT_WORK_NS = 10_000_000_000
 class Claims(Part):
     """Ours, and those of others."""
 
-    def __init__(
-        self, shared: Shared, *, numbers: TakerNumbers, dead_gateways: DeadGateways, announcer: Announcer
-    ) -> None:
+    def __init__(self, shared: Shared, *, numbers: TakerNumbers, dead_gateways: DeadGateways) -> None:
         super().__init__(shared)
         self._numbers = numbers
-        self._announcer = announcer
         self._dead_gateways = dead_gateways
         self._answer_ns: dict[GatewayName, int] = {}
         """How long each holder took to answer last: who has much to do is slow, and not gone."""
@@ -198,7 +194,6 @@ class Claims(Part):
         """
         owned = self._replicator.get(claim.client)
         if owned is not None:
-            self._announcer.tell(sender.gateway, claim.client)
             return Verdict.OWNER_ALIVE, owned.record.epoch
         record = self._store.get(claim.client)
         if claim.epoch.boot != sender.boot:

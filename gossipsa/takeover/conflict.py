@@ -115,6 +115,16 @@ class Conflicts(Part):
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
 
+    def hear_claim(self, case: Case, rival: Rival, *, now_ns: int) -> None:
+        """Somebody wants a client that we own: tell it, above whatever epoch it knows of if we can.
+
+        While the client has yet to decide between us and another owner, who may have died since, what it said
+        before does not count.
+        """
+        if rival.epoch > case.record.epoch and _is_heard(case, now_ns) and not case.is_contested:
+            self.overtake(case, rival, now_ns=now_ns)
+        self._announcer.tell(rival.gateway, case.client)
+
     def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
         """Another gateway leaves the client to us."""
         case = self._cases.ours(client)

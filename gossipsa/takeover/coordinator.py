@@ -51,7 +51,7 @@ class Coordinator(Part):
         self._is_leaving = False
         turns, numbers = Turns(shared), TakerNumbers(shared)
         self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
-        self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways, announcer=announcer)
+        self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
             shared, turns=turns, numbers=numbers, calls_client_of=calls_client_of, open_doors=open_doors
         )

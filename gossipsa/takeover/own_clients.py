@@ -9,11 +9,11 @@ from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.case import Case
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import Conflicts
 from gossipsa.takeover.connections import Connections, has_spoken
 from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.messages import CloseWindows
+from gossipsa.takeover.messages import Claim, CloseWindows
 from gossipsa.takeover.part import Part, Shared
 
 _FINDING_NS = 2_000_000_000
@@ -115,6 +115,13 @@ class OwnClients(Part):
         if case is not None:
             record = case.record
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
+
+    def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
+        """Somebody takes us for dead."""
+        for claim in message.claims:
+            case = self._cases.ours(claim.client)
+            if case is not None:
+                self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
     def hear_close_windows(self, sender: Holder, message: CloseWindows) -> None:
         """The last numbers of clients that are ours: from the former owner, which was not dead, or from a

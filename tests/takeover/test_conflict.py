@@ -227,3 +227,17 @@ def test_repeated_news_of_a_rival_do_not_prolong_the_wait_and_the_highest_epoch_
     assert owner.deadlines.next_deadline_ns() == SPOKE_NS + PATIENCE_NS
     owner.conflicts.hear(owner.case, now_ns=SPOKE_NS + FRESH_NS)
     assert owner.owned().record.epoch.counter == 9
+
+
+@pytest.mark.parametrize(
+    ("claimed", "heard", "counter"), [(5, True, 6), (5, False, 1), (1, True, 1)], ids=str
+)
+def test_claim_of_a_client_that_is_heard_is_answered_with_a_higher_epoch(
+    owner: Owner, claimed: int, heard: bool, counter: int
+) -> None:
+    now_ns = SPOKE_NS + (0 if heard else RECENT_NS + 1)
+    claim = Rival(OTHER, Epoch(claimed, ME.boot))
+    owner.conflicts.hear_claim(owner.case, claim, now_ns=now_ns)
+    assert owner.owned().record.epoch.counter == counter
+    owner.announcer.flush(now_ns=now_ns)
+    assert [to for to, _ in owner.outbox.messages] == [OTHER]
