@@ -76,6 +76,9 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--tickets", action="store_true", help="clients hold their own state, and gateways few copies or none"
     )
+    parser.add_argument(
+        "--without", metavar="LINE", help="leave out a line of the core: does a seed miss it?"
+    )
     parser.set_defaults(run=_run_campaign)
 
 
@@ -128,6 +131,7 @@ def _run_campaign(options: argparse.Namespace) -> int:
         seconds_max=options.seconds,
         shrunk_max=options.shrink,
         keep=options.keep,
+        without=options.without,
         draw=draw_near_kept if options.near_kept else draw,
     )
     return 1 if failed else 0

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from sim.marks import watched
 from sim.schedule import Schedule
 from sim.shrink import shrink
 from sim.standard import draw_schedule, run_schedule
@@ -49,9 +50,9 @@ Draw = Callable[[int], Schedule]
 """Gives the schedule of a seed, always the same."""
 
 
-def run_seed(seed: int, *, draw: Draw = draw_schedule) -> Result:
+def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = None) -> Result:
     """Draws and runs the schedule of a seed."""
-    with _no_garbage_looked_for():
+    with _no_garbage_looked_for(), watched((), without=without):
         outcome = run_schedule(draw(seed), seed)
     return Result(
         seed=seed,
@@ -63,11 +64,16 @@ def run_seed(seed: int, *, draw: Draw = draw_schedule) -> Result:
 
 
 def run_seeds(
-    seeds: Iterable[int], *, jobs: int, seconds_max: float | None = None, draw: Draw = draw_schedule
+    seeds: Iterable[int],
+    *,
+    jobs: int,
+    seconds_max: float | None = None,
+    draw: Draw = draw_schedule,
+    without: str | None = None,
 ) -> Iterator[Result]:
     """Runs seeds, on `jobs` processes, as long as there is time; results come as they are done."""
     started_s = time.monotonic()
-    run = partial(run_seed, draw=draw)
+    run = partial(run_seed, draw=draw, without=without)
 
     def remaining() -> Iterator[int]:
         for seed in seeds:
@@ -106,13 +112,15 @@ def campaign(
     shrunk_max: int = 1,
     keep: Path | None = None,
     draw: Draw = draw_schedule,
+    without: str | None = None,
     say: Callable[[str], None] = _say,
 ) -> int:
     """Runs a campaign and says how it goes.
 
     Args:
         shrunk_max: so many of the failing seeds are made short.
-        keep: directory that gets a file for each of those, for `tests/sim/test_campaign.py`.
+        keep: directory that gets a file for each of those, for `tests/sim/test_kept.py`.
+        without: a line of the core that is left out: see marks.py.
 
     Returns:
         How many seeds failed.
@@ -120,7 +128,7 @@ def campaign(
     started_s = time.monotonic()
     count = simulated_ns = 0
     failed: list[Result] = []
-    for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw):
+    for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
         count += 1
         simulated_ns += result.simulated_ns
         if result.checker is not None:
@@ -134,7 +142,8 @@ def campaign(
     )
     failed.sort(key=lambda result: result.seed)
     for result in failed[:shrunk_max]:
-        say("\n".join(_explained(result, draw(result.seed), keep)))
+        with watched((), without=without):
+            say("\n".join(_explained(result, draw(result.seed), keep)))
     if failed:
         say("failing seeds: " + " ".join(f"{result.seed}:{result.checker}" for result in failed))
     return len(failed)

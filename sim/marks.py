@@ -115,7 +115,7 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
                 changed.append((function, function.__code__))
                 function.__globals__[_NOTE] = reached.add
                 function.__code__ = code
-        with patched(Cases, "_step", noting_step):
+        with patched(Cases, "_step", noting_step if entries else step):
             yield reached
     finally:
         for function, code in reversed(changed):

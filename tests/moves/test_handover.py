@@ -20,7 +20,7 @@ from gossipsa.moves.calls_back import CallsBack
 from gossipsa.moves.handovers import Handovers
 from gossipsa.replication.messages import AcknowledgeRecords, CounterUpdate, RecordVersion
 from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.takeover.case import Case, Rival
+from gossipsa.takeover.case import Attempt, Case, Rival
 from gossipsa.takeover.conflict import PATIENCE_NS
 from gossipsa.takeover.installing import message_ids_for
 from gossipsa.takeover.messages import (
@@ -31,6 +31,7 @@ from gossipsa.takeover.messages import (
     OfferClients,
     OfferOutcome,
 )
+from gossipsa.takeover.states import Event, State
 from tests.calls.test_redirect import Client
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
 
@@ -529,6 +530,25 @@ def test_a_client_that_has_yet_to_decide_between_two_owners_is_not_called_back()
     contested.owner.conflicts.rival_yielded(CLIENT, OTHER, now_ns=SPOKE_NS)
     contested.pass_time()
     assert contested.redirects() != []
+
+
+def test_a_client_that_has_just_answered_is_neither_moved_nor_called_back_before_it_is_served() -> None:
+    """Our IKE daemon is yet to hear of the message IDs by which it came."""
+    move = Move()
+    move.hear(OfferOutcome.REFUSED)
+    cases, attempt = move.owner.cases, Attempt.of(move.case.record)
+    cases.begin_takeover(CLIENT, attempt, now_ns=move.now_ns)
+    for event in (Event.OWNER_CONSENTED, Event.SLOT_FREE, Event.INSTALLED, Event.ANSWERED):
+        cases.fire(move.case, event, now_ns=move.now_ns)
+    assert not move.handovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
+    move.hear(OfferOutcome.GAVE_UP)
+    move.pass_time()
+    assert (move.case.state, move.redirects()) == (State.ACTIVATING, [])
+    cases.fire(move.case, Event.ACTIVATED, now_ns=move.now_ns)
+    served_ns = move.now_ns
+    move.pass_time()
+    assert move.redirects() != []
+    assert move.now_ns - served_ns < SECOND // 10
 
 
 class NewerPeers(AllLive):

@@ -59,6 +59,13 @@ def test_failing_seed_is_made_short_drawn_and_kept(
     assert "failing seeds: 5:NothingRaises" in printed
 
 
+def test_campaign_tells_which_seeds_miss_a_line_of_the_core(capsys: pytest.CaptureFixture[str]) -> None:
+    seeds = ["campaign", "--seeds", "5..5", "--shrink", "0"]
+    assert main([*seeds, "--without", "self._kept_records.hear_put("]) == 1
+    assert "failing seeds: 5:" in capsys.readouterr().out
+    assert main(seeds) == 0
+
+
 def test_command_draws_one_seed(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--seed", "1"]) == 0
     printed = capsys.readouterr().out
