@@ -13,8 +13,8 @@ from importlib import import_module
 
 from gossipsa.cli.command import Command
 from gossipsa.cli.enrolment_commands import ENROLMENT_COMMANDS
+from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
-from gossipsa.version import release
 
 EXIT_FAILED = 1
 EXIT_CONFIGURATION = 78

@@ -34,12 +34,12 @@ import trio
 
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.mesh_questions import MeshQuestions
+from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.key_files import take_identities
 from gossipsa.status import ClientStatus, GatewayStatus
-from gossipsa.version import release
 from gossipsa.wire.codec import Decoder, MessageDecodeError
 from gossipsa.wire.identity import Identity
 

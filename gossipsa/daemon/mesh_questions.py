@@ -15,6 +15,7 @@ from gossipsa.core.inputs import Input
 from gossipsa.core.inspection import Inspection
 from gossipsa.daemon.admin_client import decode_answer
 from gossipsa.daemon.clock import monotonic_ns
+from gossipsa.daemon.version import release
 from gossipsa.diagnosis.examination import Examination
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId, GatewayName
@@ -28,7 +29,6 @@ from gossipsa.mesh.questions import (
 from gossipsa.moves.planned_moves import MoveClient
 from gossipsa.status import ClientExplanation, GatewayStatus, Happening, Rehearsal, TakeoverAccount
 from gossipsa.swim.allowance import SenderAllowances
-from gossipsa.version import release
 
 T = TypeVar("T")
 
