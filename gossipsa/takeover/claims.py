@@ -114,9 +114,9 @@ class Claims(Part):
 
     def _go_on_unanswered(self, case: Case, now_ns: int) -> None:
         """Holders that do not answer are dropped, not awaited (rule R3)."""
-        until_ns = max(self._at_work_until_ns.get(name, 0) for name in case.attempt.asked)
-        if now_ns < until_ns:
-            self._cases.wait(case, until_ns=until_ns)
+        if any(now_ns < self._at_work_until_ns.get(name, 0) for name in case.attempt.asked):
+            # A little at a time: once it has answered, others that keep silent are not awaited for its sake.
+            self._cases.wait(case, until_ns=now_ns + self._settings.claim_wait_ns)
             return
         for name in case.attempt.asked:
             self._note_answer_time(case.attempt, name, now_ns)
