@@ -315,11 +315,10 @@ class Adoption(Part):
                 # has connected anew.
                 self._drop_everywhere(record)
                 for case in served:
-                    if (
-                        case.record.state.shares_ike_sa(record.state)
-                        and len(self._present_ids) < REMEMBERED_MAX
-                    ):
+                    if case.record.state.shares_ike_sa(record.state):
                         self._present_ids[record.client] = case.client
+                if len(self._present_ids) > REMEMBERED_MAX:
+                    del self._present_ids[next(iter(self._present_ids))]
                 continue
             self._recalled[record.client] = record
             self._unasked.append((record.client, record.state))

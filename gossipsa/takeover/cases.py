@@ -106,9 +106,6 @@ class Cases:
         self._waited: dict[State, Action] = {}
         self._left: dict[State, Callable[[Case], object]] = {}
 
-    def __len__(self) -> int:
-        return len(self._cases)
-
     def __iter__(self) -> Iterator[Case]:
         return iter(self._cases.values())
 
@@ -161,6 +158,11 @@ class Cases:
     def moving(self) -> int:
         """How many of those there are."""
         return len(self._moves)
+
+    @property
+    def claimed(self) -> int:
+        """For how many other holders are asked, or have granted them, and nothing else has been done yet."""
+        return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
 
     def is_leaving(self, client: ClientId) -> bool:
         case = self._cases.get(client)

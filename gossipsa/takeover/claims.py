@@ -27,7 +27,7 @@ from gossipsa.takeover.messages import (
 )
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import CLAIMED, PAST_CLAIM, Event, State
+from gossipsa.takeover.states import PAST_CLAIM, Event, State
 from gossipsa.takeover.turns import SHARED_MIN
 
 _ANSWER_MAX_NS = 500_000_000
@@ -129,8 +129,8 @@ class Claims(Part):
 
     def _note_answer_time(self, attempt: Attempt, name: GatewayName, now_ns: int) -> None:
         """A holder took so long to answer, or has not answered yet."""
-        claimed = sum(self._cases.counts[state] for state in CLAIMED)
-        self._answer_ns[name] = min(now_ns - attempt.claimed_ns, max(_ANSWER_MAX_NS, claimed * _WORK_MAX_NS))
+        longest_ns = max(_ANSWER_MAX_NS, self._cases.claimed * _WORK_MAX_NS)
+        self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
     def _yield_to(self, case: Case, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
         case.attempt.promised = max(case.attempt.promised, epoch)

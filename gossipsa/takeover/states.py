@@ -224,9 +224,6 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     },
 }
 
-CLAIMED = frozenset({State.CLAIMING, State.QUEUED})
-"""Other holders are asked for the client, or have granted it; nothing else has been done yet."""
-
 INSTALLED = frozenset({State.INSTALLING, State.REDIRECTING, State.ACTIVATING, State.REMOVING})
 """IKE daemon and kernel have the client for a takeover, or may have it."""
 

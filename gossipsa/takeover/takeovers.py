@@ -121,8 +121,7 @@ class Takeovers(Part):
     @property
     def room(self) -> int:
         """How many more clients may be claimed now."""
-        claimed = self._cases.counts[State.CLAIMING] + len(self._queue)
-        return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - claimed)
+        return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - self._cases.claimed)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return now_ns if self._has_next or (self._unclaimed and self.room) else None
