@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
 
@@ -82,6 +83,10 @@ class ClusterSettings:
     """With more than one, so many clients at a time are one site, with one identity and several IKE_SAs."""
     rekey_interval_ns: int | None = None
     """Between two rekeys by a client, of its CHILD_SA and its IKE_SA in turns; None for never."""
+    connect_after_ns: int = 300 * MILLISECOND_NS
+    """From the start until the first client may connect."""
+    is_watched: bool = True
+    """False if neither checkers nor a chart look at all gateways and clients, ten times a second."""
     swim: SwimSettings = LAN
     replication: ReplicationSettings = field(default_factory=ReplicationSettings)
     takeover: TakeoverSettings = field(
@@ -164,7 +169,7 @@ class Cluster:
     # Running.
 
     def start(self) -> None:
-        """Powers all gateways on, and lets clients connect within the next second."""
+        """Powers all gateways on, and lets clients connect soon after."""
         for host in self.hosts.values():
             delay_ns = host.random_stream("power on").randrange(200 * MILLISECOND_NS)
             self.clock.after(delay_ns, host.power_on)
@@ -174,9 +179,10 @@ class Cluster:
             peer = (number - 1) // self.settings.connections_a_peer
             gateway = self.hosts[names[peer % len(names)]]
             random = self.streams.stream(name, "connect")
-            delay_ns = 300 * MILLISECOND_NS + random.randrange(700 * MILLISECOND_NS)
+            delay_ns = self.settings.connect_after_ns + random.randrange(700 * MILLISECOND_NS)
             self.clock.after(delay_ns, self._connecting(name, number, gateway))
-        self.clock.every(SAMPLE_INTERVAL_NS, self._sample)
+        if self.settings.is_watched:
+            self.clock.every(SAMPLE_INTERVAL_NS, self._sample)
 
     def run_for(self, duration_ns: int) -> None:
         """Lets time pass. Raises Violation."""
@@ -344,7 +350,7 @@ class Cluster:
             target.name,
             Traffic.MESH,
             data,
-            lambda arrived: target.receive_mesh(arrived, host.mesh),
+            partial(target.receive_mesh, source=host.mesh),
         )
 
     def send_frame(self, host: Host, destination: Endpoint, data: bytes) -> None:

@@ -9,7 +9,7 @@ from functools import lru_cache
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
-from gossipsa.kernel.covering_network import covering_network, network_of
+from gossipsa.kernel.covering_network import covering_network
 from gossipsa.kernel.memory_sad import MemorySad, _Sa
 
 _REMEMBERED_MAX = 1 << 16
@@ -31,8 +31,6 @@ class SimulatedKernel(MemorySad):
         self._policies_of_ike_daemons: dict[Network, None] = {}
         """They outlive SAs: a packet for which there is a policy and no SA is dropped. Without a policy it
         leaves as it is."""
-        self._towards: dict[IpAddress, _Sa | None] = {}
-        """The SA that takes packets for an address, until SAs or policies change."""
 
     def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         for sa in sas:
@@ -113,35 +111,6 @@ class SimulatedKernel(MemorySad):
         last = min(sa.sent + packets, sa.packet_limit)
         self.set_numbers([SetNumbers(id=sa.id, sent=last)])
         return last
-
-    # Each packet asks for these, and little changes from one to the next.
-
-    def _sa_towards(self, address: IpAddress) -> _Sa | None:
-        try:
-            return self._towards[address]
-        except KeyError:
-            found = self._towards[address] = super()._sa_towards(address)
-            return found
-
-    def _is_blocked(self, sa: _Sa, address: IpAddress | None) -> bool:
-        if address is None:
-            return super()._is_blocked(sa, address)
-        return any(True for _ in self._blocked.overlapping(_network_of(address)))
-
-    def _add(self, new: NewSa) -> None:
-        self._towards.clear()
-        super()._add(new)
-
-    def _delete(self, sa_id: SaId) -> None:
-        self._towards.clear()
-        super()._delete(sa_id)
-
-    def _delete_policies(self, towards: OutboundBlock) -> None:
-        self._towards.clear()
-        super()._delete_policies(towards)
-
-
-_network_of = lru_cache(maxsize=_REMEMBERED_MAX)(network_of)
 
 
 @lru_cache(maxsize=_REMEMBERED_MAX)

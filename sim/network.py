@@ -10,6 +10,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import partial
 from random import Random
 
 from sim.random_streams import RandomStreams
@@ -186,8 +187,9 @@ class Network:
         self.counts.duplicated += duplicated
         if corrupted:
             data = self._corrupt(data, link)
+        arrive = partial(self._arrive, source, destination, traffic, data, deliver)
         for delay_ns in delays_ns[: 1 + duplicated]:
-            self.clock.after(delay_ns, lambda: self._arrive(source, destination, traffic, data, deliver))
+            self.clock.at(self.clock.now_ns + delay_ns, arrive)
 
     def send_frame(
         self, source: str, destination: str, data: bytes, deliver: Callable[[bytes], None]

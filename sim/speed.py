@@ -24,8 +24,12 @@ FULL_SIZES = (*BENCH_SIZES, (1_000, 20_000))
 
 _PACKET_INTERVAL_NS = 10 * SECOND_NS
 _PEER_CHECK_INTERVAL_NS = 30 * SECOND_NS
-_SETTLING_NS = 4 * SECOND_NS
-_STEADY_S_MAX = 20
+_MEETING_NS = 4 * SECOND_NS
+_MEETING_A_GATEWAY_NS = SECOND_NS // 100
+_SETTLING_S_MAX = 30
+_CALM_S = 3
+_CALM = 1.05
+"""At rest, the busiest of so many seconds has at most so many times the events of the calmest."""
 _ASKED = 16
 """Gateways asked whom they know."""
 _say = partial(print, flush=True)
@@ -53,6 +57,8 @@ def measure(
         clients=clients,
         packet_interval_ns=_PACKET_INTERVAL_NS,
         peer_check_interval_ns=_PEER_CHECK_INTERVAL_NS,
+        connect_after_ns=_MEETING_NS + gateways * _MEETING_A_GATEWAY_NS,
+        is_watched=False,
     )
     with shared_crypto(), _no_collections():
         return _measure(Cluster(settings, seed=seed), simulated_s, say)
@@ -74,15 +80,25 @@ def _measure(cluster: Cluster, simulated_s: float, say: Callable[[str], None]) -
     gateways, clients = cluster.settings.gateways, cluster.settings.clients
     started_s = time.process_time()
     cluster.start()
-    cluster.run_for(_SETTLING_NS)
-    settled_s = time.process_time()
+    cluster.run_for(cluster.settings.connect_after_ns)
     known = [len(status.members) for status in cluster.statuses(_ASKED).values()]
     say(
-        f"{gateways} gateways and {clients} clients: the first {_SETTLING_NS // SECOND_NS} s, in which all "
-        f"start and connect, took {settled_s - started_s:.1f} s of one core; a gateway knows "
-        f"{sum(known) / len(known):.0f} others"
+        f"{gateways} gateways start and meet: {time.process_time() - started_s:.1f} s of one core; "
+        f"a gateway knows {sum(known) / len(known):.0f} others"
     )
-    at_rest = _rest(cluster, say)
+    started_s = time.process_time()
+    seconds = _settle(cluster)
+    say(
+        f"{clients} clients connect, and all comes to rest in {seconds} simulated seconds: "
+        f"{time.process_time() - started_s:.1f} s of one core"
+    )
+    begun_s, steps = time.process_time(), cluster.clock.steps
+    cluster.run_for(int(simulated_s * SECOND_NS))
+    at_rest = simulated_s / (time.process_time() - begun_s)
+    say(
+        f"at rest: {(cluster.clock.steps - steps) / simulated_s:.0f} events a second, "
+        f"{at_rest:.2g} simulated seconds a second"
+    )
     begun_s, steps = time.process_time(), cluster.clock.steps
     Faults(cluster).crash_host("g1")
     cluster.run_for(int(simulated_s * SECOND_NS))
@@ -97,18 +113,17 @@ def _measure(cluster: Cluster, simulated_s: float, say: Callable[[str], None]) -
     return Speed(at_rest, simulated_s / took_s)
 
 
-def _rest(cluster: Cluster, say: Callable[[str], None]) -> float:
-    """Runs until a second has about as many events as the one before it. Returns how fast that one was."""
-    before = 0
-    for _ in range(_STEADY_S_MAX):
-        begun_s, steps = time.process_time(), cluster.clock.steps
+def _settle(cluster: Cluster) -> int:
+    """Runs until one second is like the other. Returns how many that took."""
+    events: list[int] = []
+    while len(events) < _SETTLING_S_MAX:
+        steps = cluster.clock.steps
         cluster.run_for(SECOND_NS)
-        took_s, events = time.process_time() - begun_s, cluster.clock.steps - steps
-        if events > 0.9 * before > 0:
+        events.append(cluster.clock.steps - steps)
+        last = events[-_CALM_S:]
+        if len(last) == _CALM_S and max(last) <= _CALM * min(last):
             break
-        before = events
-    say(f"at rest: {events} events a second, {1 / took_s:.2g} simulated seconds a second")
-    return 1 / took_s
+    return len(events)
 
 
 @contextmanager

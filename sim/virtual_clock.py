@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from heapq import heappop, heappush
 
+import msgspec
+
 MICROSECOND_NS = 1_000
 MILLISECOND_NS = 1_000_000
 SECOND_NS = 1_000_000_000
@@ -12,23 +14,14 @@ SECOND_NS = 1_000_000_000
 Action = Callable[[], None]
 
 
-class Scheduled:
+class Scheduled(msgspec.Struct):
     """An event to come, that can be called off."""
 
-    __slots__ = ("_action", "at_ns")
-
-    def __init__(self, at_ns: int, action: Action) -> None:
-        self.at_ns = at_ns
-        self._action: Action | None = action
+    action: Action | None
 
     def cancel(self) -> None:
         """The action never runs; nothing happens if it ran already."""
-        self._action = None
-
-    def take(self) -> Action | None:
-        """The action, once. None if it was called off."""
-        action, self._action = self._action, None
-        return action
+        self.action = None
 
 
 class VirtualClock:
@@ -42,9 +35,8 @@ class VirtualClock:
 
     def at(self, at_ns: int, action: Action) -> Scheduled:
         """Schedules `action`; a time in the past means now, after what is already due now."""
-        at_ns = max(at_ns, self.now_ns)
-        scheduled = Scheduled(at_ns, action)
-        heappush(self._queue, (at_ns, self._sequence, scheduled))
+        scheduled = Scheduled(action)
+        heappush(self._queue, (max(at_ns, self.now_ns), self._sequence, scheduled))
         self._sequence += 1
         return scheduled
 
@@ -66,7 +58,7 @@ class VirtualClock:
         queue = self._queue
         while queue and queue[0][0] <= end_ns:
             self.now_ns, _, scheduled = heappop(queue)
-            action = scheduled.take()
+            action = scheduled.action
             if action is not None:
                 action()
                 self.steps += 1

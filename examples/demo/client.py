@@ -14,11 +14,12 @@ No IO and no clock: the caller moves datagrams and says what time it is.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 from ipaddress import IPv4Address
 
+import msgspec
+
 from examples.demo.client_states import SERVER
-from examples.demo.inner_packet import build_inner_packet, number_in
+from examples.demo.inner_packet import build_inner_packet, inner_header, number_in
 from examples.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
@@ -47,8 +48,7 @@ _ADDRESS_NEWS = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Datagram:
+class Datagram(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Bytes for a gateway's port."""
 
     destination: Endpoint
@@ -75,7 +75,7 @@ class Client:
         self._spi_to_client = child.outbound_spi
         (virtual_address,) = ike_sa.virtual_addresses
         assert isinstance(virtual_address, IPv4Address)
-        self._virtual_address = virtual_address
+        self._inner_header = inner_header(source=virtual_address, destination=SERVER)
 
         self._endpoint = ike_sa.remote
         self.gateway = ike_sa.local
@@ -95,7 +95,7 @@ class Client:
         packet = self._to_gateway.seal(
             spi=self._spi_to_gateway,
             sequence=self._sent,
-            payload=build_inner_packet(source=self._virtual_address, destination=SERVER, number=self._sent),
+            payload=build_inner_packet(self._inner_header, number=self._sent),
             next_header=_NEXT_HEADER_IPV4,
             # RFC 4106 section 3.1: a counter will do, as no number is used twice.
             iv=self._sent.to_bytes(self._to_gateway.iv_bytes, "big"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import struct
-from functools import lru_cache
 from ipaddress import IPv4Address
 
 _HEADER = struct.Struct("!BBHHHBBH4s4s")
@@ -15,13 +14,14 @@ _FILLING = bytes(range(48))
 _PACKET_BYTES = _HEADER.size + _NUMBER.size + len(_FILLING)
 
 
-def build_inner_packet(*, source: IPv4Address, destination: IPv4Address, number: int) -> bytes:
+def build_inner_packet(header: bytes, *, number: int) -> bytes:
     """Return an IPv4 packet of 76 bytes that carries `number`."""
-    return _header(source, destination) + _NUMBER.pack(number) + _FILLING
+    return header + _NUMBER.pack(number) + _FILLING
 
 
-@lru_cache(maxsize=1 << 15)
-def _header(source: IPv4Address, destination: IPv4Address) -> bytes:
+def inner_header(*, source: IPv4Address, destination: IPv4Address) -> bytes:
+    """The same for all packets of a client."""
+
     def header(checksum: int) -> bytes:
         return _HEADER.pack(
             _VERSION_AND_HEADER_WORDS,

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+import msgspec
+
 from gossipsa.identifiers import Endpoint
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PacketSeen:
+class PacketSeen(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One ESP packet that authenticated, fresh or not."""
 
     at_ns: int

@@ -72,6 +72,8 @@ from gossipsa.tickets.standing_by import StandingBy
 from gossipsa.tickets.tickets import Tickets
 from gossipsa.wire.keyring import Keyring
 
+_REKEYS = (RekeyChild, RekeyIkeSa, RekeyUnknownChildren)
+
 
 class Clients:
     """Replication and takeover as one part of the core. What it wants sent goes to the outbox.
@@ -567,6 +569,8 @@ class Clients:
         self._addresses.tell(now_ns=now_ns)
         self._open_doors.forget_closed(now_ns=now_ns)
         self._tickets.forget_old(now_ns=now_ns)
+        if not self._cases.has_takeovers:
+            self._store.forget_read()
         if self._adoption.has_settled:
             self._kept_addresses.tell(self._addresses.held, now_ns=now_ns)
 
@@ -615,7 +619,7 @@ class Clients:
         self._announcer.flush(now_ns=now_ns)
         # What the IKE daemon is about to ask, or to get, decides what it can be told.
         for effect in self._outbox.effects:
-            if isinstance(effect, RekeyChild | RekeyIkeSa | RekeyUnknownChildren):
+            if isinstance(effect, _REKEYS):
                 if (ours := self._cases.ours(effect.client)) is not None:
                     self._ike_windows.asks(ours, now_ns=now_ns)
             elif isinstance(effect, RestoreClient) and (ours := self._cases.ours(effect.client)) is not None:

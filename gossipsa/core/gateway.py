@@ -44,6 +44,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.sessions import Channel, Sessions
 
 _PLACEMENT_INTERVAL_NS = 1_000_000_000
+_DATAGRAMS = frozenset({SendDatagram})
 
 
 class Gateway:
@@ -274,14 +275,14 @@ class Gateway:
 
     def _dispatch(self, event: inputs.Input, now_ns: int) -> None:
         match event:
+            case inputs.DatagramReceived():
+                self._hear(event.data, event.source, now_ns)
+                return
             case inputs.TimerDue():
                 self._tick(now_ns)
                 return
-            case inputs.DatagramReceived(source=source, data=data):
-                self._hear(data, source, now_ns)
-                return
-            case inputs.FrameReceived(data=data):
-                self._hear(data, None, now_ns)
+            case inputs.FrameReceived():
+                self._hear(event.data, None, now_ns)
                 return
         self._is_about_clients = True
         match event:
@@ -342,7 +343,7 @@ class Gateway:
         if self._placement_due_ns is not None and now_ns >= self._placement_due_ns:
             self._is_about_clients = True
             self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
-            if self._own_metadata.count(len(self._clients)):
+            if self._own_metadata.count(len(self._clients), live=self._swim.live_count):
                 self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             self._clients.tell_addresses(now_ns=now_ns)
             self._partners.choose_in_turn(now_ns=now_ns)
@@ -403,7 +404,7 @@ class Gateway:
 
     def _sent_only(self) -> bool:
         """What goes over a stream may be a greeting, and be followed by introductions."""
-        return all(type(effect) is SendDatagram for effect in self._outbox.effects)
+        return set(map(type, self._outbox.effects)) <= _DATAGRAMS
 
     def _finish(self, now_ns: int) -> None:
         self._membership.expel_dropped(now_ns=now_ns)

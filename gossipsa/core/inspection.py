@@ -226,14 +226,16 @@ class Inspection:
 
     def _takeover_of(self, report: Report) -> str:
         """To which takeover something belongs: all gateways call it the same, without a word about it."""
-        member = self._swim.member(report.gateway) if report.gateway is not None else None
-        if member is None:
+        name = report.gateway
+        key = self._swim.claim_about(name) if name is not None else None
+        if key is None:
             return ""
-        if member.state in (MemberState.SUSPECT, MemberState.FAILED):
-            return f"{member.name}-{member.boot.hex()[:8]}-{member.incarnation}"
+        incarnation, boot, state = key
+        if state in (MemberState.SUSPECT, MemberState.FAILED):
+            return f"{name}-{boot[:4].hex()}-{incarnation}"
         # It is back, and the takeovers that have begun go on.
         begun = self._history.takeover_of(report.client) if report.client is not None else ""
-        return begun if begun.startswith(f"{member.name}-") else ""
+        return begun if begun.startswith(f"{name}-") else ""
 
     def _client_status(self, client: ClientId) -> ClientStatus | None:
         owned = self._replicator.get(client)

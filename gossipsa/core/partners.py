@@ -16,11 +16,11 @@ from gossipsa.replication.store import RecordStore
 from gossipsa.swim.swim import Swim
 
 _ASKED_SOON = 8
-_INTERVAL_NS = 10_000_000
+_INTERVAL_NS = 100_000_000
 """Times the live members: to look at all of them costs the more the more there are."""
 _DISTANCES_NS = 10_000_000_000
 """So long distances count as they were, if nothing else is new."""
-_NEWS_INTERVAL_NS = 2_000_000
+_NEWS_INTERVAL_NS = 10_000_000
 """The same, if anything is new of any of them."""
 
 

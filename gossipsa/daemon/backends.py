@@ -10,7 +10,8 @@ from typing import TypeVar
 import trio
 
 from gossipsa.daemon import ike_daemon
-from gossipsa.daemon.client_parts import blocks_of, client_routes, pair_of, traffic_pairs
+from gossipsa.daemon.batches import in_turns
+from gossipsa.daemon.client_parts import Pair, block_of, blocks_of, client_routes
 from gossipsa.daemon.ike_daemon import IkeDaemon, ImportClient
 from gossipsa.daemon.served_clients import ServedClients
 from gossipsa.daemon.shared_use import SharedUse
@@ -34,6 +35,9 @@ IKE_TIMEOUT_S = 30.0
 KERNEL_TIMEOUT_S = 30.0
 """How long the kernel may take for a batch. The first SA of a cipher may load modules for seconds."""
 
+_SAS_AT_ONCE = 4_096
+"""Some 4 ms of work."""
+
 Reasons = dict[ClientId, str]
 """Why clients failed; those that are not in it did not."""
 
@@ -51,7 +55,7 @@ class Backends:
         self._announces_own = announces_own
         self._served = ServedClients()
         self._unfenced: dict[ClientId, None] = {}
-        self._blocks: SharedUse[OutboundBlock] = SharedUse()
+        self._blocks: SharedUse[Pair] = SharedUse()
         self._changing_blocks = trio.Lock()
         """Else one that a client lets go of could be taken away after another client needs it."""
         self._destinations: SharedUse[Destination] = SharedUse()
@@ -67,9 +71,13 @@ class Backends:
         """All SAs. Raises KernelError."""
         try:
             with trio.fail_after(KERNEL_TIMEOUT_S):
-                return {sa.id: sa for sa in await self.kernel.sas()}
+                sas = await self.kernel.sas()
         except trio.TooSlowError:
             raise KernelError("the kernel does not answer", errno=errno.ETIMEDOUT) from None
+        by_id: dict[SaId, KernelSa] = {}
+        async for part in in_turns(sas, _SAS_AT_ONCE):
+            by_id.update({sa.id: sa for sa in part})
+        return by_id
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:
         """Those of these SAs that are there. Raises KernelError."""
@@ -91,6 +99,16 @@ class Backends:
             if answer is not None:
                 reasons.setdefault(client, str(answer))
         return reasons
+
+    async def for_traffic(
+        self,
+        call: Callable[[Sequence[OutboundBlock]], Awaitable[tuple[Answer, ...]]],
+        traffic: Mapping[ClientId, Iterable[Pair]],
+    ) -> Reasons:
+        """The same of a call that takes blocks."""
+        return await self.for_clients(
+            call, {client: map(block_of, pairs) for client, pairs in traffic.items()}
+        )
 
     async def ask_ike(
         self,
@@ -146,13 +164,13 @@ class Backends:
         """The client is gone, or has to go."""
         self._served.leave(client)
 
-    def in_use(self, states: Mapping[ClientId, ClientState]) -> Reasons:
+    def in_use(self, traffic: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
         """Why clients cannot be taken over: others are served here that have their addresses."""
         reasons = {}
-        for client, state in states.items():
+        for client, pairs in traffic.items():
             if client in self._served:
                 continue
-            for pair in traffic_pairs(state):
+            for pair in pairs:
                 if self._served.user_of(pair, besides=client) is not None:
                     reasons[client] = f"in-use: another connection here has {pair[0]}"
                     break
@@ -168,7 +186,7 @@ class Backends:
             for client in clients:
                 self._unfenced.pop(client, None)
 
-    async def block(self, blocks: Mapping[ClientId, tuple[OutboundBlock, ...]]) -> Reasons:
+    async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
         """Block, or keep blocked. A client counts as blocked from here on, even if the kernel refused.
 
         What others have who are served here is left out.
@@ -177,9 +195,9 @@ class Backends:
             own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
             for client, of_client in own.items():
                 self._blocks.take(client, of_client)
-            return await self.for_clients(self.kernel.block_outbound, own)
+            return await self.for_traffic(self.kernel.block_outbound, own)
 
-    def expect_blocks(self, client: ClientId, blocks: Iterable[OutboundBlock]) -> None:
+    def expect_blocks(self, client: ClientId, blocks: Iterable[Pair]) -> None:
         """An earlier boot of ours may have made these for the client."""
         self._blocks.take(client, blocks)
 
@@ -193,7 +211,10 @@ class Backends:
             for client in clients:
                 held = self._blocks.of(client)
                 released = self._blocks.release(client)
-                shared = [block for block in held if block in self._blocks] if client in self._served else []
+                if len(released) == len(held) or client not in self._served:
+                    unneeded[client] = released
+                    continue
+                shared = [block for block in held if block in self._blocks]
                 overruled = [
                     block
                     for block in shared
@@ -202,7 +223,7 @@ class Backends:
                 for block in overruled:
                     self._blocks.drop(block)
                 unneeded[client] = (*released, *overruled)
-            return await self.for_clients(self.kernel.unblock_outbound, unneeded)
+            return await self.for_traffic(self.kernel.unblock_outbound, unneeded)
 
     async def check_routes(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Why traffic to clients would not go by their SAs."""
@@ -266,15 +287,13 @@ class Backends:
         """Delete what an IKE daemon that died left of clients, but nothing of others who are served here."""
         blocks, _ = blocks_of(states)
         own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
-        return await self.for_clients(self.kernel.delete_outbound_policies, own)
+        return await self.for_traffic(self.kernel.delete_outbound_policies, own)
 
-    def _without_others(self, client: ClientId, blocks: Iterable[OutboundBlock]) -> tuple[OutboundBlock, ...]:
+    def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:
         """Those that touch no traffic of others; all, if the client is served here itself."""
         if client in self._served:
             return tuple(blocks)
-        return tuple(
-            block for block in blocks if self._served.user_of(pair_of(block), besides=client) is None
-        )
+        return tuple([pair for pair in blocks if self._served.user_of(pair, besides=client) is None])
 
     async def _inherited_routes(self) -> dict[Destination, None]:
         """What had a route of ours when we began."""

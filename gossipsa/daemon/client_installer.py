@@ -24,9 +24,8 @@ from gossipsa.daemon.backends import Backends, Reasons, only, without
 from gossipsa.daemon.client_parts import (
     blocks_of,
     counters_in,
-    inbound_id,
-    outbound_id,
     sa_ids,
+    sa_pairs,
 )
 from gossipsa.daemon.ike_daemon import ActivateClient as IkeActivation
 from gossipsa.daemon.ike_daemon import ImportClient
@@ -84,9 +83,10 @@ class ClientInstaller:
             if effect.is_beside and effect.client not in reasons:
                 # It has moved here already: both connections are its own.
                 self._backends.serve(effect.client, effect.state)
-        reasons |= self._backends.in_use(without(states, reasons))
-        blocks, unblockable = blocks_of(without(states, reasons))
+        traffic, unblockable = blocks_of(without(states, reasons))
         reasons |= unblockable
+        reasons |= self._backends.in_use(traffic)
+        blocks = without(traffic, reasons)
         reasons |= await self._backends.block(blocks)
 
         tried = without(states, reasons)
@@ -101,7 +101,7 @@ class ClientInstaller:
             reasons |= await self._backends.for_clients(kernel.set_packet_limits, without(limits, reasons))
             reasons |= await self._backends.for_clients(kernel.set_numbers, without(numbers, reasons))
             # Its client may have connected anew meanwhile.
-            reasons |= self._backends.in_use(without(tried, reasons))
+            reasons |= self._backends.in_use(without(blocks, reasons))
 
         if failed := only(tried, reasons):
             # A client of a service address sends all the while.
@@ -130,17 +130,16 @@ class ClientInstaller:
 
         A kernel that is slow to answer is no reason to give up, and neither is a daemon that gets on.
         """
-        missing = dict(states)
+        missing = {client: sa_ids(state) for client, state in states.items()}
         progress_s = trio.current_time()
         while missing:
             try:
-                wanted = [sa_id for state in missing.values() for sa_id in sa_ids(state)]
-                present = await self._backends.kernel_sas_of(wanted)
+                present = await self._backends.kernel_sas_of(
+                    [each for ids in missing.values() for each in ids]
+                )
             except KernelError as error:
                 return dict.fromkeys(missing, str(error))
-            left = {
-                client: state for client, state in missing.items() if not present.keys() >= set(sa_ids(state))
-            }
+            left = {client: ids for client, ids in missing.items() if not present.keys() >= set(ids)}
             if len(left) < len(missing):
                 progress_s = trio.current_time()
             elif trio.current_time() - progress_s >= _SAS_WAIT_S:
@@ -311,16 +310,15 @@ def _fences(effect: InstallClient) -> tuple[list[SetPacketLimit], list[SetNumber
     by_spi = {entry.outbound_spi: entry for entry in effect.numbers}
     limits: list[SetPacketLimit] = []
     numbers: list[SetNumbers] = []
-    for child in effect.state.children:
-        entry = by_spi.get(child.outbound_spi)
+    for outbound, inbound in sa_pairs(effect.state):
+        entry = by_spi.get(outbound.spi)
         if entry is None or entry.sent > entry.packet_limit:
-            raise ValueError(f"no sequence numbers for SPI {child.outbound_spi:08x}")
-        outbound = outbound_id(effect.state, child)
+            raise ValueError(f"no sequence numbers for SPI {outbound.spi:08x}")
         limits.append(lane_limit(outbound, sent=entry.sent, last=entry.packet_limit))
         numbers.append(SetNumbers(id=outbound, sent=entry.sent))
         numbers.append(
             SetNumbers(
-                id=inbound_id(effect.state, child),
+                id=inbound,
                 received=entry.received,
                 window_bitmap=entry.window_bitmap or None,
             )

@@ -70,7 +70,7 @@ class ClientKeeper:
                 )
                 present, lost = _present(without(states, reasons), sas)
                 reasons |= lost
-                reasons |= await self._backends.for_clients(
+                reasons |= await self._backends.for_traffic(
                     self._backends.kernel.delete_outbound_policies,
                     {client: blocks[client] for client in present},
                 )

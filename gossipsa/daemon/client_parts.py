@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, SaCounters, ends_of
-from gossipsa.ipsec.traffic_selector import Network, TrafficSelector
+from gossipsa.ipsec.traffic_selector import TrafficSelector
 from gossipsa.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
-from gossipsa.kernel.covering_network import covering_network, destination_of, network_of
-from gossipsa.kernel.network_index import is_within
+from gossipsa.kernel.covering_network import covering_network
+from gossipsa.kernel.prefix import Prefix, covering_prefix, host_prefix
 from gossipsa.replication.obstacles import Obstacle
 
 _HIGHEST_PORT = 65_535
@@ -20,7 +21,7 @@ Sas = Mapping[SaId, KernelSa]
 SaPair = tuple[SaId, SaId]
 """The SAs of a CHILD_SA: outbound, inbound."""
 
-Pair = tuple[Network, Network | None]
+Pair = tuple[Prefix, Prefix | None]
 """The client's side of some traffic and the gateway's; None for whatever is there."""
 
 
@@ -40,22 +41,22 @@ def outbound_id(state: ClientState, child: ChildSa) -> SaId:
 
 def sa_ids(state: ClientState) -> tuple[SaId, ...]:
     """All SAs of a client; the outbound ones first, as those must be gone first."""
-    outbound = tuple(outbound_id(state, child) for child in state.children)
-    return outbound + tuple(inbound_id(state, child) for child in state.children)
+    pairs = sa_pairs(state)
+    return (*[outbound for outbound, _ in pairs], *[inbound for _, inbound in pairs])
 
 
 def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
     """What a client's CHILD_SAs carry, each pair once; its virtual addresses in any case."""
     pairs: dict[Pair, None] = {}
     for child in state.children:
-        local = dict.fromkeys(map(covering_network, child.local_selectors))
-        for remote in dict.fromkeys(map(covering_network, child.remote_selectors)):
-            pairs.update(
-                dict.fromkeys((remote, source) for source in local if source.version == remote.version)
-            )
+        local = dict.fromkeys(map(covering_prefix, child.local_selectors))
+        for remote in map(covering_prefix, child.remote_selectors):
+            for source in local:
+                if source.width == remote.width:
+                    pairs[remote, source] = None
     carried = [remote for remote, _ in pairs]
-    for address in map(network_of, state.ike_sa.virtual_addresses):
-        if not any(is_within(address, remote) for remote in carried):
+    for address in map(host_prefix, state.ike_sa.virtual_addresses):
+        if address not in carried and not any(remote.holds(address) for remote in carried):
             pairs[address, None] = None
     return tuple(pairs)
 
@@ -66,67 +67,77 @@ def outbound_blocks(state: ClientState) -> tuple[OutboundBlock, ...]:
     Raises:
         UnblockableError: nothing narrower than everything would do.
     """
-    return tuple(map(_block, traffic_pairs(state)))
+    return tuple(map(block_of, _blockable(traffic_pairs(state))))
 
 
 def blocks_of(
     states: Mapping[ClientId, ClientState],
-) -> tuple[dict[ClientId, tuple[OutboundBlock, ...]], dict[ClientId, str]]:
-    """Blocks of several clients, and why those that are not among them cannot be blocked."""
+) -> tuple[dict[ClientId, tuple[Pair, ...]], dict[ClientId, str]]:
+    """What to block of several clients, and why those that are not among them cannot be blocked."""
     blocks, reasons = {}, {}
     for client, state in states.items():
         try:
-            blocks[client] = outbound_blocks(state)
+            blocks[client] = _blockable(traffic_pairs(state))
         except UnblockableError as error:
             reasons[client] = str(error)
     return blocks, reasons
 
 
+def block_of(pair: Pair) -> OutboundBlock:
+    """As the kernel is told."""
+    remote, local = pair
+    return OutboundBlock(_everything_in(remote), () if local is None else _everything_in(local))
+
+
 def client_routes(state: ClientState) -> tuple[ClientRoute, ...]:
     """Routes to a client's virtual addresses, and to the networks behind it."""
-    towards = state.ike_sa.remote.address
-    remote = [(child, tuple(map(covering_network, child.remote_selectors))) for child in state.children]
-    leased = list(map(network_of, state.ike_sa.virtual_addresses))
-    behind: dict[Network, None] = dict.fromkeys(leased)
+    ike_sa = state.ike_sa
+    towards = ike_sa.remote.address
+    remote = [(child, tuple(map(covering_prefix, child.remote_selectors))) for child in state.children]
+    leased = {host_prefix(address): address for address in ike_sa.virtual_addresses}
+    behind: dict[Prefix, None] = dict.fromkeys(leased)
     for child, networks in remote:
-        # Neither everything nor the way to the client itself is behind it.
-        itself = (towards, ends_of(child, state.ike_sa)[1])
-        behind.update(
-            (network, None)
-            for network in networks
-            if network.prefixlen and not any(address in network for address in itself)
-        )
-    return tuple(
-        _route(
-            network,
-            towards,
-            network in leased,
-            [child for child, networks in remote if any(is_within(network, each) for each in networks)],
-        )
-        for network in behind
-    )
+        for network in networks:
+            # Neither everything nor the way to the client itself is behind it.
+            if network.length and network not in behind:
+                itself = map(host_prefix, (towards, ends_of(child, ike_sa)[1]))
+                if not any(map(network.holds, itself)):
+                    behind[network] = None
+    routes = []
+    for network in behind:
+        carrying = [
+            child
+            for child, networks in remote
+            if network in networks or any(each.holds(network) for each in networks)
+        ]
+        routes.append(_route(network, towards, leased.get(network), carrying))
+    return tuple(routes)
 
 
-def _route(network: Network, towards: IpAddress, is_leased: bool, children: Sequence[ChildSa]) -> ClientRoute:
-    # One host: whatever goes there is for the client.
-    selectors = () if network.prefixlen == network.max_prefixlen else _local_selectors(children)
+def _route(
+    network: Prefix, towards: IpAddress, leased: IpAddress | None, children: Sequence[ChildSa]
+) -> ClientRoute:
+    carriers = tuple([SaId(child.outbound_spi, towards) for child in children])
+    if network.length == network.width:
+        # One host: whatever goes there is for the client.
+        host = network.ends()[0] if leased is None else leased
+        return ClientRoute(destination=host, towards=towards, carriers=carriers, is_leased=leased is not None)
+    sources = (covering_network(selector) for child in children for selector in child.local_selectors)
     return ClientRoute(
-        destination=destination_of(network),
+        destination=network.to_network(),
         towards=towards,
-        carriers=tuple(SaId(child.outbound_spi, towards) for child in children),
-        sources=tuple(dict.fromkeys(map(covering_network, selectors))),
-        is_leased=is_leased,
+        carriers=carriers,
+        sources=tuple(dict.fromkeys(sources)),
     )
-
-
-def _local_selectors(children: Iterable[ChildSa]) -> Iterator[TrafficSelector]:
-    for child in children:
-        yield from child.local_selectors
 
 
 def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
     """Of every CHILD_SA."""
-    return tuple((outbound_id(state, child), inbound_id(state, child)) for child in state.children)
+    pairs = []
+    for child in state.children:
+        local, remote = ends_of(child, state.ike_sa)
+        pairs.append((SaId(child.outbound_spi, remote), SaId(child.inbound_spi, local)))
+    return tuple(pairs)
 
 
 def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:
@@ -157,29 +168,16 @@ def children_in(sas: Sas, state: ClientState) -> tuple[ChildSa, ...]:
     )
 
 
-def _block(pair: Pair) -> OutboundBlock:
-    remote, local = pair
-    if local is None:
-        return OutboundBlock((_everything_in(remote),))
-    if remote.prefixlen == local.prefixlen == 0:
-        raise UnblockableError(
-            Obstacle.SELECTORS.because("its traffic selectors are everything to everything")
-        )
-    return OutboundBlock((_everything_in(remote),), (_everything_in(local),))
+def _blockable(pairs: tuple[Pair, ...]) -> tuple[Pair, ...]:
+    for remote, local in pairs:
+        if local is not None and remote.length == local.length == 0:
+            raise UnblockableError(
+                Obstacle.SELECTORS.because("its traffic selectors are everything to everything")
+            )
+    return pairs
 
 
-def pair_of(block: OutboundBlock) -> Pair:
-    """Whose traffic a block of `outbound_blocks` holds back."""
-    (remote,) = map(covering_network, block.destinations)
-    (local,) = map(covering_network, block.sources) if block.sources else (None,)
-    return remote, local
-
-
-def _everything_in(network: Network) -> TrafficSelector:
-    return TrafficSelector(
-        protocol=0,
-        from_port=0,
-        to_port=_HIGHEST_PORT,
-        start=network.network_address,
-        end=network.broadcast_address,
-    )
+@lru_cache(maxsize=1 << 10)
+def _everything_in(network: Prefix) -> tuple[TrafficSelector]:
+    start, end = network.ends()
+    return (TrafficSelector(protocol=0, from_port=0, to_port=_HIGHEST_PORT, start=start, end=end),)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from itertools import chain
 
 import trio
 
 from gossipsa.core.effects import Report
 from gossipsa.core.inputs import CountersRead, Input
 from gossipsa.daemon.backends import Backends
+from gossipsa.daemon.batches import in_turns
 from gossipsa.daemon.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.number_keeper import NumberKeeper
+from gossipsa.daemon.packet_limits import needs_fence
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, SaCounters
@@ -25,6 +28,7 @@ _REUSE = (
 )
 _CLIENTS_AT_ONCE = 512
 """Some 4 ms of work; heartbeats have their turn in between."""
+_SAS_AT_ONCE = 4_096
 
 
 class CounterReader:
@@ -89,14 +93,15 @@ class CounterReader:
             return []
         self._is_failing = False
         self._counts.add(Count.COUNTER_DUMPS)
-        self._look_for_reuse(sas)
-        await self._numbers.fence_creators(self._clients, sas)
+        odd: dict[SaId, KernelSa] = {}
+        async for part in in_turns(tuple(sas.values()), _SAS_AT_ONCE):
+            odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})
+        self._look_for_reuse(odd)
+        await self._numbers.fence_creators(self._clients, odd)
         changed: list[SaCounters] = []
         seen: dict[int, SaCounters] = {}
-        for index, pairs in enumerate(tuple(self._pairs.values()), start=1):
-            if index % _CLIENTS_AT_ONCE == 0:
-                await trio.lowlevel.checkpoint()
-            for pair in pairs:
+        async for of_clients in in_turns(tuple(self._pairs.values()), _CLIENTS_AT_ONCE):
+            for pair in chain.from_iterable(of_clients):
                 counters = counters_of(sas, pair)
                 if counters is not None:
                     seen[counters.inbound_spi] = counters
@@ -109,12 +114,16 @@ class CounterReader:
         ]
 
     def _look_for_reuse(self, sas: Mapping[SaId, KernelSa]) -> None:
-        """Warn of a fault of Linux that breaks encryption, with gossipsa or without.
-
-        Each packet has a number of its own, if not several: only reuse leaves more packets than numbers.
-        Inbound SAs send nothing; what charon moves to another address may be some packets ahead.
-        """
-        reused = [sa for sa in sas.values() if 0 < sa.sent < sa.packets - _PACKETS_AHEAD_MAX]
+        """Warn of a fault of Linux that breaks encryption, with gossipsa or without."""
+        reused = [sa for sa in sas.values() if _is_reused(sa)]
         if reused and not self._has_reuse:
             self._report(Report(event="esp-offload-unusable", count=len(reused), detail=_REUSE))
         self._has_reuse = bool(reused)
+
+
+def _is_reused(sa: KernelSa) -> bool:
+    """Each packet has a number of its own, if not several: only reuse leaves more packets than numbers.
+
+    Inbound SAs send nothing; what charon moves to another address may be some packets ahead.
+    """
+    return 0 < sa.sent < sa.packets - _PACKETS_AHEAD_MAX

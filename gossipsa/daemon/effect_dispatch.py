@@ -8,11 +8,8 @@ from gossipsa.core.effects import (
     ActivateClient,
     AddressEffect,
     AdoptClients,
-    CheckClients,
     CloseStream,
-    DeleteUnusedRoutes,
     Effect,
-    KeepAddresses,
     OpenStream,
     ProbeIke,
     RememberCalledOwners,
@@ -29,7 +26,7 @@ from gossipsa.core.inputs import Input
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.daemon.installer import CLIENT_EFFECTS, Installer
+from gossipsa.daemon.installer import SUBMITTED, Installer
 from gossipsa.daemon.single_frames import SingleFrames
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_sender import StreamSender
@@ -79,6 +76,11 @@ class EffectDispatch:
             match effect:
                 case SendDatagram(destination=destination, data=data):
                     self._mesh.send(destination, data)
+                # Of clients that move, several times each.
+                case Report():
+                    self._report(effect)
+                case SendIke():
+                    self._ike_messages.send(effect)
                 case SendFrame(to=None, destination=destination, data=data):
                     self._single_frames.send(destination, data)
                 case SendFrame(to=str(to), destination=destination, data=data):
@@ -95,22 +97,15 @@ class EffectDispatch:
                     | RememberIdentities()
                 ):
                     self._state.keep(effect)
-                case SendIke():
-                    self._ike_messages.send(effect)
                 case ProbeIke(gateway=gateway, address=address):
                     self._prober.ask(gateway, address)
                 case AddressEffect():
                     assert self._hold_address is not None
                     self._hold_address(effect)
-                case Report():
-                    self._report(effect)
                 case HeardFromGateway():
                     self._hear_gateway(effect)
                 case _:
-                    assert isinstance(
-                        effect,
-                        (*CLIENT_EFFECTS, AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses),
-                    )
+                    assert isinstance(effect, SUBMITTED)
                     self._follow(effect)
                     refusal = self._installer.submit(effect)
                     if refusal is not None:

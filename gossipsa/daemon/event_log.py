@@ -8,6 +8,7 @@ import threading
 import time
 from collections import Counter
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Literal
 
 import msgspec
@@ -28,6 +29,7 @@ LineFormat = Literal["text", "json"]
 _LINES_A_SECOND_MAX = 200
 """Of one event that names no client: strangers can cause some of them at will."""
 _CLIENT_LINES_A_SECOND_MAX = 20_000
+_LEVEL_NAMES = {logging.INFO: "info", logging.WARNING: "warning", logging.ERROR: "error"}
 _SYNTAX = re.compile(r'[ "=\\]')
 
 
@@ -53,20 +55,22 @@ class EventLine(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 def format_text(line: EventLine) -> str:
     """`key=value` pairs; values with blanks or quotes in them are quoted."""
-    moment = datetime.fromtimestamp(line.time, UTC).isoformat(timespec="milliseconds")
-    pairs = [("time", moment), ("level", line.level), ("event", line.event)]
-    pairs += [
-        (name, str(value))
-        for name, value in (
-            ("gateway", line.gateway),
-            ("client", line.client),
-            ("logger", line.logger),
-            ("detail", line.detail),
-            ("count", line.count if line.count != 1 else ""),
-        )
-        if value
-    ]
-    return " ".join(f"{name}={_quoted(value)}" for name, value in pairs)
+    second, millisecond = divmod(round(line.time * 1e6) // 1_000, 1_000)
+    text = f"time={_moment(second)}.{millisecond:03}+00:00 level={line.level} event={_quoted(line.event)}"
+    for name, value in (
+        ("gateway", line.gateway),
+        ("client", line.client),
+        ("logger", line.logger),
+        ("detail", line.detail),
+    ):
+        if value:
+            text += f" {name}={_quoted(value)}"
+    return text if line.count in (0, 1) else f"{text} count={line.count}"
+
+
+@lru_cache(maxsize=1)
+def _moment(second: int) -> str:
+    return datetime.fromtimestamp(second, UTC).isoformat().removesuffix("+00:00")
 
 
 class EventLog:
@@ -126,13 +130,14 @@ class EventLog:
     def _report(self, report: Report) -> None:
         self.counts[report.event] += report.count
         limit = _LINES_A_SECOND_MAX if report.client is None else _CLIENT_LINES_A_SECOND_MAX
-        if not self._may_write(report.event, limit):
+        now_ns = monotonic_ns()
+        if not self._may_write(report.event, limit, now_ns):
             return
         level = level_of(report.event)
         line = EventLine(
             time=time.time(),
-            monotonic_ns=monotonic_ns(),
-            level=logging.getLevelName(level).lower(),
+            monotonic_ns=now_ns,
+            level=_LEVEL_NAMES[level],
             event=report.event,
             own=self._own,
             gateway=report.gateway or "",
@@ -145,13 +150,13 @@ class EventLog:
         if level >= self._level:
             if report.event in REPEATED:
                 words = (report.event, report.gateway or "", report.detail)
-                line.count = self._repeats.take(words, count=report.count, now_s=monotonic_ns() // NS_PER_S)
+                line.count = self._repeats.take(words, count=report.count, now_s=now_ns // NS_PER_S)
             if line.count:
                 self._write(line)
 
     def log(self, record: logging.LogRecord, message: str) -> None:
         """Write a message of a logger."""
-        if record.levelno < self._level or not self._may_write("log", _LINES_A_SECOND_MAX):
+        if record.levelno < self._level or not self._may_write("log", _LINES_A_SECOND_MAX, monotonic_ns()):
             return
         self._write(
             EventLine(
@@ -179,8 +184,8 @@ class EventLog:
     def _encode(self, line: EventLine) -> str:
         return self._encoder.encode(line).decode()
 
-    def _may_write(self, event: str, limit: int) -> bool:
-        second = monotonic_ns() // NS_PER_S
+    def _may_write(self, event: str, limit: int, now_ns: int) -> bool:
+        second = now_ns // NS_PER_S
         if second != self._second:
             self._second = second
             self._lines_this_second.clear()
@@ -216,7 +221,7 @@ def open_events_file(configuration: LogConfiguration) -> AppendedFile | None:
 
 
 def _quoted(value: str) -> str:
-    if value and value.isprintable() and not _SYNTAX.search(value):
+    if value.isalnum() or (value and value.isprintable() and not _SYNTAX.search(value)):
         return value
     # JSON's escapes keep a line one line; they leave out what only moves the cursor or the direction.
     return plain(msgspec.json.encode(value).decode())

@@ -7,10 +7,11 @@ gateway owns now never waits for an import. An effect waits for those of the sam
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 import trio
+from trio.lowlevel import ParkingLot
 
 from gossipsa.core.effects import (
     ActivateClient,
@@ -72,6 +73,11 @@ CLIENT_EFFECTS = (
     ExpectRequest,
 )
 
+Chore = AdoptClients | CheckClients | DeleteUnusedRoutes | KeepAddresses
+"""What waits for no client's effects."""
+_CHORES = (AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses)
+SUBMITTED = (*CLIENT_EFFECTS, *_CHORES)
+
 WAITING_MAX = 131_072
 """Effects that wait. One more fails at once."""
 
@@ -130,10 +136,6 @@ class ClientOrder:
 
     def count_ready(self, part: Part) -> int:
         return len(self._ready[part])
-
-    def ready(self, part: Part) -> Iterator[ClientEffect]:
-        """The next one first."""
-        return iter(self._ready[part])
 
     def begin(self, part: Part, batch_max: int) -> tuple[ClientEffect, ...]:
         """Effects for one part, all of different clients."""
@@ -203,7 +205,13 @@ class Installer:
         self._install_size = BatchSize()
         self._installing = 0
         """Batches of clients under way."""
-        self._changed = trio.Event()
+        self._silent_until_told = 0
+        """Clients whose keys the IKE daemon has to replace before they have any traffic."""
+        self._changed = ParkingLot()
+        """Who waits for any batch to end."""
+        self._resting: dict[Part, ParkingLot] = defaultdict(ParkingLot)
+        """Workers that wait for effects of their own kind: to wake all for each effect costs more than it."""
+        self._chores = ParkingLot()
         self._to_adopt: dict[ClientId, ClientState] | None = None
         self._has_unused_routes = False
         self._to_keep: KeepAddresses | None = None
@@ -213,26 +221,10 @@ class Installer:
         """Effects that are not finished."""
         return len(self._order)
 
-    def submit(
-        self, effect: ClientEffect | AdoptClients | CheckClients | DeleteUnusedRoutes | KeepAddresses
-    ) -> Input | None:
+    def submit(self, effect: ClientEffect | Chore) -> Input | None:
         """Queues an effect. Never blocks. Returns the failure if there is no room."""
-        if isinstance(effect, CheckClients):
-            self._to_check.append(effect)
-            self._notify()
-            return None
-        if isinstance(effect, KeepAddresses):
-            self._to_keep = effect
-            self._notify()
-            return None
-        if isinstance(effect, DeleteUnusedRoutes):
-            self._has_unused_routes = True
-            self._notify()
-            return None
-        if isinstance(effect, AdoptClients):
-            # One comes at the start, and one more for each copy of records that came late.
-            self._to_adopt = (self._to_adopt or {}) | dict(effect.clients)
-            self._notify()
+        if isinstance(effect, _CHORES):
+            self._note_chore(effect)
             return None
         if len(self._order) >= WAITING_MAX:
             self._report(Report(event="effect-refused", client=effect.client, detail=type(effect).__name__))
@@ -241,15 +233,31 @@ class Installer:
             return None
         if isinstance(effect, RouteClient) and effect.present:
             self._clients.expect_route(effect)
-        self._order.add(effect)
-        self._notify()
+        self._add(effect)
         return None
+
+    def _add(self, effect: ClientEffect) -> None:
+        self._order.add(effect)
+        if resting := self._resting[type(effect), 0]:
+            resting.unpark_all()
+
+    def _note_chore(self, chore: Chore) -> None:
+        match chore:
+            case CheckClients():
+                self._to_check.append(chore)
+            case KeepAddresses():
+                self._to_keep = chore
+            case DeleteUnusedRoutes():
+                self._has_unused_routes = True
+            case AdoptClients():
+                # One comes at the start, and one more for each copy of records that came late.
+                self._to_adopt = (self._to_adopt or {}) | dict(chore.clients)
+        self._chores.unpark_all()
 
     def follow(self, client: ClientId, state: ClientState) -> None:
         """The IKE daemon tells of a client. Its turn comes after what waits for it."""
         if self._clients.is_outdated(client, state) and len(self._order) < WAITING_MAX:
-            self._order.add(RouteAnew(client=client, state=state))
-            self._notify()
+            self._add(RouteAnew(client=client, state=state))
 
     async def run(self) -> None:
         """Work until cancelled."""
@@ -267,13 +275,13 @@ class Installer:
     async def idle(self) -> None:
         """Wait until nothing waits or is under way."""
         while len(self._order):
-            await self._changed.wait()
+            await self._changed.park()
 
     async def _work(self, kind: type[Effect], index: int) -> None:
         procedures = self._parts[kind]
         while True:
             while not self._order.has_ready((kind, index)):
-                await self._changed.wait()
+                await self._resting[kind, index].park()
             is_install = kind is InstallClient
             if is_install:
                 batch_max = self._install_size.take()
@@ -284,6 +292,8 @@ class Installer:
                 batch_max = BATCH_MAX[kind]
             batch = self._order.begin((kind, index), batch_max)
             self._installing += is_install
+            if (kind, index) == _TELLING:
+                self._silent_until_told -= _count_silent(batch)
             # What has begun is finished or undone, also when we are told to stop: each step is bounded.
             with trio.CancelScope(shield=True):
                 answers = await procedures[index](batch)
@@ -292,6 +302,8 @@ class Installer:
                 self._install_size.begin_anew()
             if index + 1 < len(procedures):
                 self._order.go_on(batch, (kind, index + 1))
+                if (kind, index + 1) == _TELLING:
+                    self._silent_until_told += _count_silent(batch)
             else:
                 self._order.finish(batch)
             self._notify()
@@ -301,22 +313,17 @@ class Installer:
     async def _let_others_pass(self) -> None:
         """Those that are being installed, and nearly all that were called."""
         with trio.move_on_after(_TOLD_AFTER_S):
-            while not self._is_silent_until_told() and (
+            while not self._silent_until_told and (
                 self._installing
                 or self._order.has_ready((InstallClient, 0))
                 or self._clients.called * _SERVED_FOR_ONE_CALLED > self._order.count_ready(_TELLING)
             ):
-                await self._changed.wait()
-
-    def _is_silent_until_told(self) -> bool:
-        """True if the IKE daemon has to replace the keys of a client before that has any traffic."""
-        told = self._order.ready(_TELLING)
-        return any(isinstance(effect, ActivateClient) and effect.stays_blocked for effect in told)
+                await self._changed.park()
 
     async def _adopt(self) -> None:
         while True:
             while self._to_adopt is None:
-                await self._changed.wait()
+                await self._chores.park()
             with trio.move_on_after(self._adoption_wait_s):
                 await self._ike_daemon_seen.wait()
             clients, self._to_adopt = tuple(self._to_adopt.items()), None
@@ -326,23 +333,30 @@ class Installer:
     async def _delete_unused_routes(self) -> None:
         while True:
             while not self._has_unused_routes:
-                await self._changed.wait()
+                await self._chores.park()
             self._has_unused_routes = False
             await self._keeper.delete_unused_routes()
 
     async def _keep_addresses(self) -> None:
         while True:
             while self._to_keep is None:
-                await self._changed.wait()
+                await self._chores.park()
             effect, self._to_keep = self._to_keep, None
             await self._keeper.keep_addresses(effect)
 
     async def _check(self) -> None:
         while True:
             while not self._to_check:
-                await self._changed.wait()
+                await self._chores.park()
             await self._answer(await self._checker.check(self._to_check.popleft()))
 
     def _notify(self) -> None:
-        self._changed.set()
-        self._changed = trio.Event()
+        """A batch has ended: what waited for it may begin."""
+        self._changed.unpark_all()
+        for part, resting in self._resting.items():
+            if self._order.has_ready(part):
+                resting.unpark_all()
+
+
+def _count_silent(batch: Sequence[ClientEffect]) -> int:
+    return sum(isinstance(effect, ActivateClient) and effect.stays_blocked for effect in batch)

@@ -40,7 +40,7 @@ class NumberKeeper:
         That is all that is ever written to the SAs of a client that this gateway negotiated.
 
         Args:
-            sas: all of the kernel's.
+            sas: of the kernel's, at least all that need a fence.
         """
         near = {sa_id for sa_id, sa in sas.items() if needs_fence(sa)}
         self._fenced &= near

@@ -22,9 +22,11 @@ INPUTS_MAX = 4096
 """Inputs that wait. Their sources wait when it is full."""
 
 _RUN_MAX = 16
-"""Inputs that the core takes in one run: of clients that move these are some 10 ms of work."""
-_TURN_NS = 10_000_000
-_DATAGRAMS_NS = 5_000_000
+"""Inputs that the core takes in one run: of clients that move these are some 5 ms of work."""
+_SHORT_FRAME_BYTES = 512
+"""Acknowledgements, or news of a few clients: less work than a run of their own."""
+_TURN_NS = 6_000_000
+_DATAGRAMS_NS = 3_000_000
 """How much of a turn they may take while other inputs wait."""
 _PROMPT_NS = 5_000_000
 """A timer that is no later than this was not held up by work."""
@@ -145,7 +147,7 @@ class RunLoop:
         return handled
 
     def _take_some(self) -> list[Input]:
-        """The next inputs that wait, as many as go into one run of the core: of frames, one alone."""
+        """The next inputs that wait, as many as go into one run of the core: of long frames, one alone."""
         events: list[Input] = []
         while len(events) < _RUN_MAX:
             if not self._at_once:
@@ -156,7 +158,7 @@ class RunLoop:
             event = self._at_once.popleft()
             if isinstance(event, GatheredInputs):
                 self._at_once.extendleft(reversed(event.inputs))
-            elif not isinstance(event, FrameReceived):
+            elif not isinstance(event, FrameReceived) or len(event.data) <= _SHORT_FRAME_BYTES:
                 events.append(event)
             elif events:
                 self._at_once.appendleft(event)

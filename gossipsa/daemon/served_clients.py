@@ -9,8 +9,8 @@ from __future__ import annotations
 from gossipsa.daemon.client_parts import Pair, traffic_pairs
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.ipsec.traffic_selector import Network
-from gossipsa.kernel.network_index import NetworkIndex, overlap
+from gossipsa.kernel.network_index import NetworkIndex
+from gossipsa.kernel.prefix import Prefix
 
 
 class ServedClients:
@@ -40,12 +40,12 @@ class ServedClients:
         remote, local = pair
         for client in self._by_remote.overlapping(remote):
             if client != besides and any(
-                overlap(remote, its_remote) and _may_meet(local, its_local)
+                remote.overlaps(its_remote) and _may_meet(local, its_local)
                 for its_remote, its_local in self._pairs[client]
             ):
                 return client
         return None
 
 
-def _may_meet(first: Network | None, second: Network | None) -> bool:
-    return first is None or second is None or overlap(first, second)
+def _may_meet(first: Prefix | None, second: Prefix | None) -> bool:
+    return first is None or second is None or first.overlaps(second)

@@ -33,6 +33,7 @@ from gossipsa.daemon.client_checker import ClientChecker
 from gossipsa.daemon.client_installer import ClientInstaller
 from gossipsa.daemon.client_keeper import ClientKeeper
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
+from gossipsa.daemon.collector import thaw_now_and_then
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.effect_dispatch import EffectDispatch
@@ -234,6 +235,7 @@ class Service:
             nursery.start_soon(self._watch_mesh)
             nursery.start_soon(self._serve_metrics)
             nursery.start_soon(self._examiner.run)
+            nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
             await inputs.send(Started())
             if self._is_drained:
@@ -260,6 +262,9 @@ class Service:
     async def reload(self) -> None:
         """Go by the configuration file as it is now, where that needs no restart; the log says more."""
         await self._reloader.reload()
+
+    def _is_moving_clients(self) -> bool:
+        return self._installer.waiting() > 0 or self._progress.latest is not None
 
     def is_well(self, within_s: float) -> bool:
         """True if the core's loop went on within so many seconds."""

@@ -80,7 +80,7 @@ class Takeovers:
             return
         course = known.courses.get(report.client)
         if course is None:
-            if sum(len(each.courses) for each in self._known.values()) >= COURSES_MAX:
+            if sum([len(each.courses) for each in self._known.values()]) >= COURSES_MAX:
                 known.untold += 1
                 return
             course = known.courses[report.client] = [None] * len(set(_STEPS.values()))

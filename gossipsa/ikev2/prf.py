@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from types import MappingProxyType
 
 from gossipsa.ikev2.registry import PrfTransform, describe
@@ -49,16 +50,21 @@ def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> byte
     Raises:
         UnsupportedTransformError: unknown PRF, or more bytes than 255 rounds give.
     """
-    rounds = -(-length_bytes // prf_key_bytes(transform))
+    algorithm = _hash(transform)
+    rounds = -(-length_bytes // algorithm.digest_size)
     if rounds > _ROUNDS_MAX:
         raise UnsupportedTransformError(f"prf+ gives no {length_bytes} bytes")
+    keyed = crypto.hmac.HMAC(key, algorithm)
     output = block = b""
     for number in range(1, rounds + 1):
-        block = prf(transform, key, block + seed + bytes((number,)))
+        mac = keyed.copy() if number < rounds else keyed
+        mac.update(block + seed + bytes((number,)))
+        block = mac.finalize()
         output += block
     return output[:length_bytes]
 
 
+@cache
 def _hash(transform: int) -> crypto.hashes.HashAlgorithm:
     name = _HASHES.get(transform)
     if name is None:

@@ -10,8 +10,6 @@ high half of an ESN is never used here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import msgspec
 
 LANE_COUNT = 64
@@ -83,25 +81,20 @@ class LaneBook(msgspec.Struct, frozen=True, gc=False):
         It starts at the start of a block and runs without a gap through at most half of the lanes held, so
         that the others can be passed on to replicas.
         """
-        blocks_max = max(1, self.held.bit_count() // 2)
-        for block in self._blocks(above):
-            end = block
-            while (
-                end + 1 - block < blocks_max
-                and (end + 1) % LANE_COUNT
-                and self.held >> ((end + 1) % LANE_COUNT) & 1
-            ):
-                end += 1
-            return NumberRange(
-                SHARED_FIRST + block * LANE_PACKETS, SHARED_FIRST + (end + 1) * LANE_PACKETS - 1
-            )
-        return None
+        block = self._first_block(above)
+        if block is None:
+            return None
+        held = self.held >> block % LANE_COUNT
+        adjacent = (held ^ held + 1).bit_length() - 1
+        end = block + min(adjacent, max(1, self.held.bit_count() // 2))
+        return NumberRange(SHARED_FIRST + block * LANE_PACKETS, SHARED_FIRST + end * LANE_PACKETS - 1)
 
-    def _blocks(self, above: int) -> Iterator[int]:
+    def _first_block(self, above: int) -> int | None:
         lowest = max(0, -(-(above + 1 - SHARED_FIRST) // LANE_PACKETS))
-        for block in range(lowest, _ROUNDS * LANE_COUNT):
-            if self.held >> (block % LANE_COUNT) & 1:
-                yield block
+        lane = lowest % LANE_COUNT
+        ahead = (self.held | self.held << LANE_COUNT) >> lane
+        block = lowest + (ahead & -ahead).bit_length() - 1
+        return block if ahead and block < _ROUNDS * LANE_COUNT else None
 
 
 def lane_of(number: int) -> int | None:

@@ -7,9 +7,10 @@ authenticated may move the window.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
 from enum import Enum
 from functools import lru_cache
+
+import msgspec
 
 from gossipsa.errors import CallerError
 
@@ -34,8 +35,7 @@ class ReplayVerdict(Enum):
     """Left of the window, or zero, which no sender uses."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReplayWindow:
+class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The highest sequence number accepted and which of those below it were.
 
     A value: `accept` returns the next one.
@@ -55,9 +55,9 @@ class ReplayWindow:
             raise ReplayWindowError(
                 f"window of {self.window_packets} packets, 1 to {WINDOW_PACKETS_MAX} possible"
             )
-        if not 0 <= self.top_sequence <= self._sequence_max:
+        if self.top_sequence >> (64 if self.extended else 32):
             raise ReplayWindowError("top sequence number does not fit")
-        if not 0 <= self.bitmap < 1 << self.window_packets:
+        if self.bitmap >> self.window_packets:
             raise ReplayWindowError("bitmap is wider than the window")
 
     @classmethod
@@ -75,23 +75,16 @@ class ReplayWindow:
             ReplayWindowError: the words do not fit the window.
         """
         window = cls(window_packets=window_packets, extended=extended, top_sequence=top_sequence)
-        if len(words) != -(-window_packets // 32) or not all(0 <= word < _U32 for word in words):
+        if len(words) != -(-window_packets // 32) or min(words) < 0 or max(words) >= _U32:
             raise ReplayWindowError(f"{len(words)} words of bitmap for a window of {window_packets} packets")
-        ring = sum(word << 32 * index for index, word in enumerate(words))
-        bitmap = 0
-        for age in range(min(window_packets, top_sequence)):
-            bitmap |= (ring >> (top_sequence - 1 - age) % window_packets & 1) << age
-        return replace(window, bitmap=bitmap)
+        bitmap = _bitmap(tuple(words), top_sequence % window_packets, window_packets)
+        return window._moved(top_sequence, bitmap & (1 << min(window_packets, top_sequence)) - 1)
 
     def to_ring(self) -> tuple[int, ...]:
         """Return the bitmap as Linux keeps it; see `from_ring`."""
         width, top = self.window_packets, self.top_sequence
         bitmap = self.bitmap if top >= width else self.bitmap & (1 << top) - 1
         return _ring(bitmap, top % width, width)
-
-    @property
-    def _sequence_max(self) -> int:
-        return _U32 * _U32 - 1 if self.extended else _U32 - 1
 
     def infer_sequence(self, sequence_low: int) -> int | None:
         """Complete the 32 bits that travel to the whole sequence number.
@@ -121,7 +114,7 @@ class ReplayWindow:
         Raises:
             ReplayWindowError: the number does not fit.
         """
-        if not 0 <= sequence <= self._sequence_max:
+        if sequence >> (64 if self.extended else 32):
             raise ReplayWindowError("sequence number does not fit")
         age = self.top_sequence - sequence
         # RFC 4303 section 3.3.3: the first packet has number 1.
@@ -150,18 +143,20 @@ class ReplayWindow:
 
     def follow(self) -> ReplayWindow:
         """As `accept` for the next number: what most packets have."""
-        mask = (1 << self.window_packets) - 1
-        return self._moved(self.top_sequence + 1, (self.bitmap << 1 | 1) & mask)
+        return ReplayWindow(
+            window_packets=self.window_packets,
+            extended=self.extended,
+            top_sequence=self.top_sequence + 1,
+            bitmap=(self.bitmap << 1 | 1) & (1 << self.window_packets) - 1,
+        )
 
     def _moved(self, top_sequence: int, bitmap: int) -> ReplayWindow:
-        """A sound window, made for every packet that arrives: nothing of it is checked again."""
-        window = object.__new__(ReplayWindow)
-        set_field = object.__setattr__
-        set_field(window, "window_packets", self.window_packets)
-        set_field(window, "extended", self.extended)
-        set_field(window, "top_sequence", top_sequence)
-        set_field(window, "bitmap", bitmap)
-        return window
+        return ReplayWindow(
+            window_packets=self.window_packets,
+            extended=self.extended,
+            top_sequence=top_sequence,
+            bitmap=bitmap,
+        )
 
 
 @lru_cache(maxsize=256)
@@ -171,3 +166,12 @@ def _ring(bitmap: int, turn: int, width: int) -> tuple[int, ...]:
     turned = int(f"{bitmap:0{width}b}"[::-1], 2) << turn
     ring = (turned | turned >> width) & (1 << width) - 1
     return tuple(ring >> 32 * index & (_U32 - 1) for index in range(-(-width // 32)))
+
+
+@lru_cache(maxsize=256)
+def _bitmap(words: tuple[int, ...], turn: int, width: int) -> int:
+    """Undoes `_ring`."""
+    mask = (1 << width) - 1
+    ring = sum(word << 32 * index for index, word in enumerate(words)) & mask
+    turned = (ring >> turn | ring << width - turn) & mask
+    return int(f"{turned:0{width}b}"[::-1], 2)

@@ -59,7 +59,9 @@ class TrafficSelector(msgspec.Struct, frozen=True, array_like=True, kw_only=True
         # RFC 7296 section 3.13.1: ports 65535 to 0 stand for OPAQUE.
         if self.from_port > self.to_port and (self.from_port, self.to_port) != (0xFFFF, 0):
             raise TrafficSelectorError("port range is empty")
-        if self.start.version != self.end.version:
+        if self.start is self.end:
+            return
+        if isinstance(self.start, ipaddress.IPv4Address) != isinstance(self.end, ipaddress.IPv4Address):
             raise TrafficSelectorError("start and end are of different address families")
         if int(self.start) > int(self.end):
             raise TrafficSelectorError("address range is empty")

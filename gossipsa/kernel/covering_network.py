@@ -5,17 +5,14 @@ from __future__ import annotations
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network
 
-from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network, TrafficSelector
 from gossipsa.kernel.backend import Destination
+from gossipsa.kernel.prefix import Prefix, covering_prefix, host_prefix
 
 
-@lru_cache(maxsize=1 << 16)
 def covering_network(selector: TrafficSelector) -> Network:
     """Return the smallest network that holds a selector's addresses: what charon makes a policy for."""
-    differing_bits = (int(selector.start) ^ int(selector.end)).bit_length()
-    prefix_bits = selector.start.max_prefixlen - differing_bits
-    return _network(selector.start, prefix_bits)
+    return _network(covering_prefix(selector))
 
 
 def destination_of(network: Network) -> Destination:
@@ -27,10 +24,8 @@ def network_of(destination: Destination) -> Network:
     """Undo `destination_of`."""
     if isinstance(destination, IPv4Network | IPv6Network):
         return destination
-    return _network(destination, destination.max_prefixlen)
+    return _network(host_prefix(destination))
 
 
-def _network(address: IpAddress, prefix_bits: int) -> Network:
-    # Given an address, `ipaddress` writes it as text and reads that again.
-    kind = IPv4Network if address.version == 4 else IPv6Network
-    return kind((int(address), prefix_bits), strict=False)
+_network = lru_cache(maxsize=1 << 10)(Prefix.to_network)
+"""Those of the gateway's side come over and over again, those of a client several times while it moves."""

@@ -35,7 +35,7 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.kernel.memory_sad import InboundDrop, MemorySad
+from gossipsa.kernel.memory_sad import InboundDrop, MemorySad, Opened
 
 _NON_ESP_MARKER = bytes(4)
 _DATAGRAM_BYTES_MAX = 0xFFFF
@@ -186,6 +186,7 @@ class MemoryKernel:
             self._read_waiting(packets)
             for _ in range(min(_AT_ONCE_MAX, len(packets))):
                 self._echo(*packets.popleft())
+            self._pass_limit_events()
 
     def _read_waiting(self, packets: deque[tuple[bytes, Endpoint]]) -> None:
         for _ in range(_READ_AT_ONCE_MAX):
@@ -209,13 +210,11 @@ class MemoryKernel:
 
     def _echo(self, packet: bytes, source: Endpoint) -> None:
         opened = self.sad.open_inbound(packet, destination=self.local.address, source=source)
-        self._pass_limit_events()
-        if isinstance(opened, InboundDrop):
+        if not isinstance(opened, Opened):
             self.counters.inbound_drops[opened] += 1
             return
         reverse = self.sad.reverse_of(opened.id)
         answer = reverse and self.sad.seal_outbound(reverse, opened.payload, next_header=opened.next_header)
-        self._pass_limit_events()
         if not answer:
             self.counters.unanswered += 1
             return

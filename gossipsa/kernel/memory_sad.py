@@ -19,7 +19,7 @@ import struct
 from collections import deque
 from collections.abc import Callable, Sequence
 from enum import Enum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -28,7 +28,6 @@ from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.cipher_suite import CipherInputError, UnsupportedTransformError
 from gossipsa.ipsec.esp import EspCipher, EspKeys, EspPacketError
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
-from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.ipsec.transforms import EncryptionTransform
 from gossipsa.kernel.backend import (
     UNLIMITED_PACKETS,
@@ -43,9 +42,9 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.kernel.covering_network import covering_network, network_of
 from gossipsa.kernel.network_index import NetworkIndex
 from gossipsa.kernel.number_setting import check_numbers, merge_window, sequence_max
+from gossipsa.kernel.prefix import Prefix, covering_prefix, host_prefix
 
 T = TypeVar("T")
 
@@ -54,6 +53,7 @@ NO_NEXT_HEADER = 59
 
 _LIMIT_EVENTS_MAX = 1 << 16
 _ESP_HEADER = struct.Struct("!II")
+_AES_CBC = int(EncryptionTransform.AES_CBC)
 
 
 class Operation(Enum):
@@ -82,14 +82,14 @@ class InboundDrop(Enum):
     EXPIRED = "InStateExpired"
 
 
-class Sealed(NamedTuple):
+class Sealed(msgspec.Struct, frozen=True, gc=False):
     """A packet to send: ESP in UDP, without the UDP header."""
 
     destination: Endpoint
     packet: bytes
 
 
-class Opened(NamedTuple):
+class Opened(msgspec.Struct, frozen=True, gc=False):
     """A packet that arrived, authenticated."""
 
     id: SaId
@@ -98,9 +98,9 @@ class Opened(NamedTuple):
     payload: bytes
 
 
-class _Sa(msgspec.Struct, kw_only=True):
+class _Sa(msgspec.Struct, kw_only=True, gc=False):
     new: NewSa
-    towards: tuple[Network, ...]
+    towards: tuple[Prefix, ...]
     """What an outbound one is for."""
     cipher: EspCipher
     endpoint: Endpoint
@@ -140,7 +140,9 @@ class MemorySad:
         self._random_bytes = random_bytes
         self._window_packets = window_packets
         self._sas: dict[SaId, _Sa] = {}
-        self._policies: dict[Network, list[SaId]] = {}
+        self._by_spi: dict[int, _Sa] = {}
+        """The one that was added last: nearly always the only one, and found without hashing an address."""
+        self._policies: dict[Prefix, list[SaId]] = {}
         self._blocked: NetworkIndex[OutboundBlock] = NetworkIndex()
         self._routes: dict[Destination, IpAddress] = {}
         self._limit_events: deque[PacketLimitReached] = deque(maxlen=_LIMIT_EVENTS_MAX)
@@ -156,7 +158,7 @@ class MemorySad:
         return tuple(self._sas)
 
     def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
-        return tuple(self._sas[sa_id].to_kernel_sa() for sa_id in ids if sa_id in self._sas)
+        return tuple([sa.to_kernel_sa() for sa in map(self._sas.get, ids) if sa is not None])
 
     def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         return self._each(Operation.SET_NUMBERS, changes, self._set_numbers)
@@ -190,6 +192,8 @@ class MemorySad:
 
     def take_limit_events(self) -> tuple[PacketLimitReached, ...]:
         """Return the events since the last call, oldest first; the newest 65,536 of them."""
+        if not self._limit_events:
+            return ()
         events = tuple(self._limit_events)
         self._limit_events.clear()
         return events
@@ -207,8 +211,13 @@ class MemorySad:
         Returns:
             None if it is dropped: blocked, no such SA, limit reached, or sequence numbers used up.
         """
-        sa = self._sas.get(to) if isinstance(to, SaId) else self._sa_towards(to)
-        if sa is None or self._is_blocked(sa, None if isinstance(to, SaId) else to):
+        if isinstance(to, SaId):
+            sa = self._sas.get(to)
+            networks = sa.towards if sa is not None else ()
+        else:
+            networks = (host_prefix(to),)
+            sa = self._sa_towards(networks[0])
+        if sa is None or any(map(self._blocked.overlapping, networks)):
             return None
         if not self._may_count(sa) or sa.sent >= sequence_max(esn=sa.new.esn):
             return None
@@ -233,7 +242,9 @@ class MemorySad:
         if len(packet) < _ESP_HEADER.size:
             return InboundDrop.HEADER_ERROR
         spi, sequence_low = _ESP_HEADER.unpack_from(packet)
-        sa = self._sas.get(SaId(spi, destination))
+        sa = self._by_spi.get(spi)
+        if sa is None or sa.new.id.destination != destination:
+            sa = self._sas.get(SaId(spi, destination))
         if sa is None:
             return InboundDrop.NO_STATE
         if not self._may_count(sa):
@@ -276,10 +287,11 @@ class MemorySad:
         self, operation: Operation, items: Sequence[T], execute: Callable[[T], None]
     ) -> tuple[Answer, ...]:
         answers: list[Answer] = []
+        refusals = self._refusals[operation]
         for item in items:
             try:
-                if self._refusals[operation]:
-                    raise KernelError("refused on purpose", errno=self._refusals[operation].popleft())
+                if refusals:
+                    raise KernelError("refused on purpose", errno=refusals.popleft())
                 execute(item)
                 answers.append(None)
             except KernelError as error:
@@ -311,19 +323,23 @@ class MemorySad:
             raise KernelError(str(error), errno=errno.EOPNOTSUPP) from error
         except CipherInputError as error:
             raise KernelError(str(error), errno=errno.EINVAL) from error
-        blank = ReplayWindow(window_packets=self._window_packets, extended=new.esn)
-        check_numbers(SetNumbers(id=new.id, sent=new.sent, received=new.received), kernel_sent=0, esn=new.esn)
-        self._sas[new.id] = _Sa(
+        window = ReplayWindow(window_packets=self._window_packets, extended=new.esn)
+        if new.sent or new.received:
+            check_numbers(
+                SetNumbers(id=new.id, sent=new.sent, received=new.received), kernel_sent=0, esn=new.esn
+            )
+            window = merge_window(window, new.received, None)
+        self._sas[new.id] = self._by_spi[new.id.spi] = sa = _Sa(
             new=new,
-            towards=tuple(map(covering_network, new.destinations)),
+            towards=tuple(map(covering_prefix, new.destinations)),
             cipher=cipher,
             endpoint=Endpoint(new.id.destination, new.encapsulation[1] if new.encapsulation else 4500),
             sent=new.sent,
-            window=merge_window(blank, new.received, None),
+            window=window,
             packets=new.sent,
             hard=new.packet_limit,
         )
-        for network in self._sas[new.id].towards:
+        for network in sa.towards:
             self._policies.setdefault(network, []).append(new.id)
 
     def _set_numbers(self, change: SetNumbers) -> None:
@@ -343,6 +359,8 @@ class MemorySad:
 
     def _delete(self, sa_id: SaId) -> None:
         sa = self._sas.pop(sa_id, None)
+        if sa is not None and self._by_spi.get(sa_id.spi) is sa:
+            del self._by_spi[sa_id.spi]
         for network in sa.towards if sa else ():
             carriers = self._policies.get(network, [])
             if sa_id in carriers:
@@ -351,15 +369,15 @@ class MemorySad:
                     del self._policies[network]
 
     def _block(self, block: OutboundBlock) -> None:
-        for network in map(covering_network, block.destinations):
+        for network in map(covering_prefix, block.destinations):
             self._blocked.add(network, block)
 
     def _unblock(self, block: OutboundBlock) -> None:
-        for network in map(covering_network, block.destinations):
+        for network in map(covering_prefix, block.destinations):
             self._blocked.remove(network, block)
 
     def _delete_policies(self, towards: OutboundBlock) -> None:
-        for network in map(covering_network, towards.destinations):
+        for network in map(covering_prefix, towards.destinations):
             self._policies.pop(network, None)
 
     def _add_route(self, route: ClientRoute) -> None:
@@ -382,23 +400,19 @@ class MemorySad:
             self._limit_events.append(PacketLimitReached(sa.new.id, hard=False))
         return True
 
-    def _sa_towards(self, address: IpAddress) -> _Sa | None:
+    def _sa_towards(self, host: Prefix) -> _Sa | None:
         # As charon's priorities have it: the narrowest selector first, and none is narrower than one host.
-        narrowest = network_of(address)
-        if narrowest not in self._policies:
-            matching = [network for network in self._policies if address in network]
+        narrowest = host
+        if host not in self._policies:
+            matching = [network for network in self._policies if network.holds(host)]
             if not matching:
                 return None
-            narrowest = max(matching, key=lambda network: network.prefixlen)
+            narrowest = max(matching, key=lambda network: network.length)
         return self._sas[self._policies[narrowest][-1]]
-
-    def _is_blocked(self, sa: _Sa, address: IpAddress | None) -> bool:
-        networks = sa.towards if address is None else (network_of(address),)
-        return any(map(self._blocked.is_touched, networks))
 
     def _iv(self, sa: _Sa) -> bytes:
         iv_bytes = sa.cipher.iv_bytes
-        if sa.new.encryption == EncryptionTransform.AES_CBC:
+        if sa.new.encryption == _AES_CBC:
             return self._random_bytes(iv_bytes)
         # RFC 4106 section 3.1: any IV that is used once. Whoever shares the key has other numbers.
         return sa.sent.to_bytes(iv_bytes, "big")

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable
 from typing import Generic, TypeVar
 
-from gossipsa.ipsec.traffic_selector import Network
+from gossipsa.kernel.prefix import Prefix
 
 Thing = TypeVar("Thing", bound=Hashable)
 
@@ -15,60 +14,35 @@ class NetworkIndex(Generic[Thing]):
     """Things by network. The same thing may stand under several."""
 
     def __init__(self) -> None:
-        self._things: dict[Network, dict[Thing, None]] = {}
-        self._prefixes: Counter[tuple[int, int]] = Counter()
-        """How many networks there are of each version and prefix length."""
+        self._things: dict[tuple[int, int], dict[int, dict[Thing, None]]] = {}
+        """By width and length of the prefix, then by its bits."""
 
-    def add(self, network: Network, thing: Thing) -> None:
-        if network not in self._things:
-            self._things[network] = {}
-            self._prefixes[network.version, network.prefixlen] += 1
-        self._things[network][thing] = None
+    def add(self, network: Prefix, thing: Thing) -> None:
+        alike = self._things.setdefault((network.width, network.length), {})
+        alike.setdefault(network.leading, {})[thing] = None
 
-    def remove(self, network: Network, thing: Thing) -> None:
+    def remove(self, network: Prefix, thing: Thing) -> None:
         """Nothing happens if it is not there."""
-        things = self._things.get(network)
-        if things is None or thing not in things:
+        alike = self._things.get((network.width, network.length), {})
+        things = alike.get(network.leading)
+        if things is None:
             return
-        del things[thing]
+        things.pop(thing, None)
         if not things:
-            del self._things[network]
-            kind = (network.version, network.prefixlen)
-            self._prefixes[kind] -= 1
-            if not self._prefixes[kind]:
-                del self._prefixes[kind]
+            del alike[network.leading]
+            if not alike:
+                del self._things[network.width, network.length]
 
-    def is_touched(self, network: Network) -> bool:
-        """True if `overlapping` has anything."""
-        if network in self._things:
-            return True
-        if not self._prefixes.keys() - {(network.version, network.prefixlen)}:
-            # Single hosts, as nearly always: there is nothing to search.
-            return False
-        return any(True for _ in self.overlapping(network))
-
-    def overlapping(self, network: Network) -> Iterator[Thing]:
+    def overlapping(self, network: Prefix) -> list[Thing]:
         """What stands under networks that hold this one or are held by it."""
-        version, bits = network.version, network.prefixlen
-        shorter = [prefix for kind, prefix in self._prefixes if kind == version and prefix <= bits]
-        for prefix in shorter:
-            holding = network if prefix == bits else network.supernet(new_prefix=prefix)
-            yield from self._things.get(holding, ())
-        if any(kind == version and prefix > bits for kind, prefix in self._prefixes):
-            for narrower, things in self._things.items():
-                if narrower.prefixlen > bits and is_within(narrower, network):
-                    yield from things
-
-
-def is_within(inner: Network, outer: Network) -> bool:
-    """True if every address of `inner` is one of `outer`; False across address families."""
-    return (
-        inner.version == outer.version
-        and inner.prefixlen >= outer.prefixlen
-        and inner.network_address in outer
-    )
-
-
-def overlap(first: Network, second: Network) -> bool:
-    """True if they share an address."""
-    return is_within(first, second) or is_within(second, first)
+        found: list[Thing] = []
+        for (width, length), alike in self._things.items():
+            if width != network.width:
+                continue
+            if length <= network.length:
+                found += alike.get(network.leading >> network.length - length, ())
+                continue
+            for leading, things in alike.items():
+                if leading >> length - network.length == network.leading:
+                    found += things
+        return found

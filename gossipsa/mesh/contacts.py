@@ -64,7 +64,7 @@ class Contacts:
         heard = self._heard.get(name)
         if member is not None and (
             heard is None
-            or (heard[0].boot == member[0] and heard[1].address.version == member[1].address.version)
+            or (heard[0].boot == member[0] and type(heard[1].address) is type(member[1].address))
         ):
             return member[1]
         if heard is not None:

@@ -156,7 +156,7 @@ class Introductions:
 
     def acquainted(self, endpoint: Endpoint) -> None:
         """A gateway there spoke to us under a session: it knows us, and we know it."""
-        call = self._calls.get(endpoint)
+        call = self._calls.get(endpoint) if self._calls else None
         if call is not None and call.kind is CallKind.ONCE:
             self._end(call)
 

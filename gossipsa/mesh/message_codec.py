@@ -47,7 +47,9 @@ def write_message(message: MeshMessage, level: int) -> bytes:
     Raises:
         NotAtLevelError: it cannot be said there.
     """
-    if isinstance(message, Gossip) and level < LEVEL:
+    if level >= LEVEL:
+        return encode(message)
+    if isinstance(message, Gossip):
         known = tuple(part for part in message.packet.messages if exists_at(type(part), level))
         message = Gossip(packet=msgspec.structs.replace(message.packet, messages=known))
     return encode_at(message, level)

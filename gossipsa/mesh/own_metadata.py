@@ -8,6 +8,7 @@ from gossipsa.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
 from gossipsa.wire.codec import encode
 
 _RECORDS_UNTOLD_MAX = 64
+_RECORDS_UNTOLD_A_GATEWAY = 4
 
 
 class OwnMetadata:
@@ -43,9 +44,14 @@ class OwnMetadata:
         self._ike_addresses = addresses
         return is_news
 
-    def count(self, records: int) -> bool:
-        """True if so many records are worth telling: an eighth more or less than was told."""
-        is_news = abs(records - self._records_told) > _RECORDS_UNTOLD_MAX + self._records_told // 8
+    def count(self, records: int, *, live: int) -> bool:
+        """True if so many records are worth telling so many gateways: an eighth more or less than was told.
+
+        Each of them places its records anew when it hears, and that changes the counts of others. Told of
+        every few records, a mesh of hundreds would never come to rest.
+        """
+        untold_max = max(_RECORDS_UNTOLD_MAX, _RECORDS_UNTOLD_A_GATEWAY * live) + self._records_told // 8
+        is_news = abs(records - self._records_told) > untold_max
         if is_news:
             self._records_told = records
         return is_news

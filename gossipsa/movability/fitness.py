@@ -24,7 +24,7 @@ from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.part import Part, Shared
 
-_LOOKED_AT_AT_ONCE = 64
+_LOOKED_AT_AT_ONCE = 32
 """Some 5 ms of work."""
 _MEANS_SETTLE_NS = 4_000_000_000
 """An IKE daemon that has just started loads its connections one after the other: what it lacks meanwhile
@@ -177,7 +177,7 @@ class Fitness(Part):
         if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
             self._able[client] = None
         if kept.obstacle or reason:
-            kept.obstacle = reason
+            self._store.note_obstacle(client, reason)
             self._delivery(kept.owner).add(client)
 
     def _delivery(self, owner: GatewayName) -> CounterDelivery:

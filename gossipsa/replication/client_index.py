@@ -42,7 +42,7 @@ class ClientIndex(Generic[K]):
 
     def with_any(self, keys: Iterable[K]) -> tuple[ClientId, ...]:
         """The clients that have one of these keys, each once."""
-        clients: dict[ClientId, None] = {}
+        clients: tuple[ClientId, ...] = ()
         for key in keys:
-            clients.update(dict.fromkeys(self._clients.get(key, ())))
-        return tuple(clients)
+            clients += self._clients.get(key, ())
+        return clients if len(clients) < 2 else tuple(dict.fromkeys(clients))

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from gossipsa.identifiers import ClientId
 
+TOLD_AT_ONCE = 512
+"""Some 2 ms of work."""
+
 
 class CounterDelivery:
     """What changes while messages are under way waits until all have arrived, or are lost."""
@@ -15,6 +18,8 @@ class CounterDelivery:
     def __init__(self, *, resend_interval_ns: int) -> None:
         self._resend_interval_ns = resend_interval_ns
         self._changed: dict[ClientId, None] = {}
+        self._due: tuple[ClientId, ...] = ()
+        """The rest of very many: they go in the next runs of the core, and wait for no acknowledgement."""
         self._under_way: dict[int, tuple[ClientId, ...]] = {}
         """By number of the message."""
         self._heard_ns = 0
@@ -26,14 +31,18 @@ class CounterDelivery:
 
     def take_due(self, *, now_ns: int) -> tuple[ClientId, ...]:
         """Clients whose numbers are to be sent now. They may have gone, or be kept elsewhere, since."""
-        if self._under_way:
-            if now_ns < self._lost_ns():
+        if not self._due:
+            if self._under_way:
+                if now_ns < self._lost_ns():
+                    return ()
+                for clients in self._under_way.values():
+                    self._changed.update(dict.fromkeys(clients))
+                self._under_way.clear()
+            if not self._changed:
                 return ()
-            for clients in self._under_way.values():
-                self._changed.update(dict.fromkeys(clients))
-            self._under_way.clear()
-        due = tuple(self._changed)
-        self._changed.clear()
+            self._due = tuple(self._changed)
+            self._changed.clear()
+        due, self._due = self._due[:TOLD_AT_ONCE], self._due[TOLD_AT_ONCE:]
         return due
 
     def sent(self, number: int, clients: tuple[ClientId, ...], *, now_ns: int) -> None:
@@ -47,7 +56,9 @@ class CounterDelivery:
             self._heard_ns = now_ns
 
     def next_deadline_ns(self) -> int | None:
-        """When what is under way counts as lost."""
+        """When to go on, or what is under way counts as lost; may lie in the past."""
+        if self._due:
+            return self._heard_ns
         return self._lost_ns() if self._under_way else None
 
     def _lost_ns(self) -> int:

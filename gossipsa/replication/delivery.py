@@ -72,7 +72,7 @@ class Delivery:
         self._looked_ns = now_ns
         if self._heard_ns is None:
             self._heard_ns = now_ns
-        due = []
+        due: list[ClientId] = []
         for client, sent_ns in self._under_way.items():
             if now_ns < self._lost_ns(sent_ns):
                 break

@@ -65,8 +65,8 @@ class OwnedIndex:
 
 
 def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:
-    return tuple(ike_sa.spis.responder for ike_sa in state.ike_sas) if state is not None else ()
+    return tuple([ike_sa.spis.responder for ike_sa in state.ike_sas]) if state is not None else ()
 
 
 def _inbound_spis(state: ClientState | None) -> tuple[int, ...]:
-    return tuple(child.inbound_spi for child in state.children) if state is not None else ()
+    return tuple([child.inbound_spi for child in state.children]) if state is not None else ()

@@ -176,6 +176,9 @@ class LatelyRead:
         """Its record is here no more."""
         self._records.pop(client, None)
 
+    def clear(self) -> None:
+        self._records.clear()
+
 
 class Packer:
     """Packs records; equal owners, epochs and sets of replicas become one."""
@@ -191,24 +194,25 @@ class Packer:
 
     def pack(self, record: ClientRecord) -> PackedRecord:
         owner, epoch = self._epochs.one((record.owner, record.epoch))
+        ike_sa = record.state.ike_sa
         return PackedRecord(
             owner=owner,
             epoch=epoch,
             sequence=record.sequence,
             replicas=self.replicas(record.replicas),
-            address=self._addresses.one(record.state.ike_sa.local.address),
-            share=_share_of(record.state.ike_sa),
+            address=self._addresses.one(ike_sa.local.address),
+            share=_share_of(ike_sa),
             parts=record.parts,
             data=pack_data(record),
-            message_id_initiator=record.state.ike_sa.message_id_initiator,
-            message_id_responder=record.state.ike_sa.message_id_responder,
+            message_id_initiator=ike_sa.message_id_initiator,
+            message_id_responder=ike_sa.message_id_responder,
             counters=encode(record.counters) if record.counters else b"",
         )
 
 
 def _share_of(ike_sa: IkeSa) -> int:
     names = (ike_sa.remote_identity, ike_sa.remote_eap_identity)
-    return zlib.crc32(b"".join(name.data for name in names if name is not None)) & 0xFF
+    return zlib.crc32(b"".join([name.data for name in names if name is not None])) & 0xFF
 
 
 def pack_data(record: ClientRecord) -> Secret:

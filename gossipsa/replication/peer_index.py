@@ -16,7 +16,7 @@ PeerKeys = tuple[bytes, ...]
 """One for each network behind a client. Two clients that share one are one peer."""
 
 _KEY_BYTES = 8
-_LATEST_MAX = 256
+_LATEST_MAX = 1_024
 _LATEST: dict[int, tuple[tuple[object, ...], PeerKeys]] = {}
 """Of the states that were asked for last: of a client that moves, several parts of the core ask. Found by the
 identity of what they follow from, which stays alive here."""
@@ -24,9 +24,8 @@ identity of what they follow from, which stays alive here."""
 
 def peer_keys(state: ClientState | None) -> PeerKeys:
     """Digests of a client's identities with each network behind it; none for None, or for a nameless one."""
-    if state is None or state.ike_sa.remote_identity is None:
+    if state is None or (ike_sa := state.ike_sa).remote_identity is None:
         return ()
-    ike_sa = state.ike_sa
     # A state with other message IDs or endpoints is another one, made of the same parts.
     parts = (
         state.children,
@@ -82,4 +81,7 @@ def packed_addresses(state: ClientState | None) -> tuple[bytes, ...]:
     """The virtual addresses of a client, each once, as they travel; none for None."""
     if state is None:
         return ()
-    return tuple(dict.fromkeys(address.packed for address in state.ike_sa.virtual_addresses))
+    addresses = state.ike_sa.virtual_addresses
+    if len(addresses) == 1:
+        return (addresses[0].packed,)
+    return tuple(dict.fromkeys(address.packed for address in addresses))

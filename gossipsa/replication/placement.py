@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import islice
 from math import exp
+from operator import attrgetter
 
 import msgspec
 
@@ -160,15 +161,18 @@ class Placement:
         self, suitors: tuple[_Suitor, ...]
     ) -> Iterator[tuple[tuple[Holder, ...], tuple[Holder, ...]]]:
         """For each shard the replicas, the nearest first, and the others, the best first."""
-        drawn = [(self._weight(suitor), self._draws.logarithms(suitor.name)) for suitor in suitors]
+        scores_by_suitor = [
+            self._draws.scores(suitor.name, weight=self._weight(suitor)) for suitor in suitors
+        ]
         # Of the scores only their order decides: there are many shards, and few orders.
         known: dict[
             tuple[tuple[int, ...], tuple[Holder, ...]], tuple[tuple[Holder, ...], tuple[Holder, ...]]
         ] = {}
         holders_matter = any(suitor.suspected or suitor.overloaded for suitor in suitors)
         indexes = range(len(suitors))
-        for shard in range(SHARD_COUNT):
-            scores = [-weight / logarithms[shard] for weight, logarithms in drawn]
+        for shard, scores in enumerate(
+            zip(*scores_by_suitor, strict=True) if suitors else [()] * SHARD_COUNT
+        ):
             order = tuple(sorted(indexes, key=scores.__getitem__, reverse=True))
             current = self._shards[shard] if holders_matter else ()
             found = known.get((order, current))
@@ -180,34 +184,26 @@ class Placement:
         self, suitors: list[_Suitor], current: tuple[Holder, ...]
     ) -> tuple[tuple[Holder, ...], tuple[Holder, ...]]:
         """Out of the suitors for a shard, the one with the highest score first."""
-        left = [
-            (place, suitor)
-            for place, suitor in enumerate(suitors)
-            if not suitor.suspected or suitor.holder in current
-        ]
+        left = [suitor for suitor in suitors if not suitor.suspected or suitor.holder in current]
         zones, sites = [self._zone], [self._site]
-        chosen: list[tuple[int, int, Holder]] = []
+        chosen: list[_Suitor] = []
         while left and len(chosen) < self._settings.replicas:
-            best = max(
-                left,
-                key=lambda each: (
+            merits = [
+                (
                     # Two copies in one zone die together: a load above its share harms less.
-                    not each[1].zone or each[1].zone not in zones,
-                    not each[1].overloaded or each[1].holder in current,
-                    not each[1].site or each[1].site not in sites,
-                    -each[0],
-                ),
-            )
-            left.remove(best)
-            place, suitor = best
-            chosen.append((suitor.distance_ns, place, suitor.holder))
-            zones.append(suitor.zone)
-            sites.append(suitor.site)
-        left.sort(key=lambda each: (each[1].overloaded, each[0]))
-        return (
-            tuple(holder for _, _, holder in sorted(chosen)),
-            tuple(suitor.holder for _, suitor in left),
-        )
+                    not each.zone or each.zone not in zones,
+                    not each.overloaded or each.holder in current,
+                    not each.site or each.site not in sites,
+                )
+                for each in left
+            ]
+            best = left.pop(merits.index(max(merits)))
+            chosen.append(best)
+            zones.append(best.zone)
+            sites.append(best.site)
+        chosen.sort(key=lambda each: (each.distance_ns, suitors.index(each)))
+        left.sort(key=attrgetter("overloaded"))
+        return tuple([each.holder for each in chosen]), tuple([each.holder for each in left])
 
     def _weight(self, suitor: _Suitor) -> float:
         damping = min(suitor.distance_ns / self._settings.distance_scale_ns, _EXPONENT_MAX)

@@ -164,7 +164,10 @@ class ClientRecord(Value, frozen=True):
 
     def ceiling_of(self, outbound_spi: int) -> int:
         """The ceiling of a key; 0 for one that is not in the record."""
-        return next((key.ceiling for key in self.keys if key.outbound_spi == outbound_spi), 0)
+        for key in self.keys:
+            if key.outbound_spi == outbound_spi:
+                return key.ceiling
+        return 0
 
     def with_counters(self, counters: tuple[SaCounters, ...]) -> ClientRecord:
         """The record with newer counters; a number never goes back."""
@@ -182,14 +185,19 @@ class ClientRecord(Value, frozen=True):
 
     def with_ceilings(self, ceilings: Mapping[int, int]) -> ClientRecord:
         """The record with higher ceilings, given by outbound SPI; a ceiling never goes down."""
-        keys = tuple(
-            msgspec.structs.replace(key, ceiling=max(key.ceiling, ceilings.get(key.outbound_spi, 0)))
+        keys = [
+            KeyNumbers(outbound_spi=key.outbound_spi, creator=key.creator, ceiling=ceiling)
+            if (ceiling := ceilings.get(key.outbound_spi, 0)) > key.ceiling
+            else key
             for key in self.keys
-        )
-        return msgspec.structs.replace(self, keys=keys)
+        ]
+        return msgspec.structs.replace(self, keys=tuple(keys))
 
     def counters_of(self, outbound_spi: int) -> SaCounters | None:
-        return next((entry for entry in self.counters if entry.outbound_spi == outbound_spi), None)
+        for entry in self.counters:
+            if entry.outbound_spi == outbound_spi:
+                return entry
+        return None
 
 
 def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> bool:

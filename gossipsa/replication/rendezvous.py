@@ -33,6 +33,10 @@ class Draws:
         """The higher, the better; `weight` is above 0."""
         return -weight / self.logarithms(candidate)[shard]
 
+    def scores(self, candidate: GatewayName, *, weight: float) -> list[float]:
+        """The same of all shards."""
+        return [-weight / logarithm for logarithm in self.logarithms(candidate)]
+
     def logarithms(self, candidate: GatewayName) -> tuple[float, ...]:
         """Of the numbers that a candidate drew, by shard: what its scores are made of."""
         drawn = self._logarithms.get(candidate)

@@ -7,6 +7,7 @@ owner's name: a client whose id was chosen to be alone in its shard at one gatew
 from __future__ import annotations
 
 import hashlib
+from functools import lru_cache
 
 from gossipsa.identifiers import ClientId, GatewayName, Holder
 
@@ -20,7 +21,11 @@ NOWHERE: ShardMap = ((),) * SHARD_COUNT
 
 def shard_of(client: ClientId, *, owner: GatewayName) -> int:
     """The shard of an owner's client: 0 to SHARD_COUNT - 1."""
-    digest = hashlib.blake2b(
-        client, digest_size=1, key=owner.encode()[:64], person=b"gossipsa shard"
-    ).digest()
-    return digest[0] % SHARD_COUNT
+    digest = _salted(owner).copy()
+    digest.update(client)
+    return digest.digest()[0] % SHARD_COUNT
+
+
+@lru_cache(maxsize=64)
+def _salted(owner: GatewayName) -> hashlib.blake2b:
+    return hashlib.blake2b(digest_size=1, key=owner.encode()[:64], person=b"gossipsa shard")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from itertools import chain
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
@@ -20,8 +21,8 @@ PARTS_MAX = 4_000_000
 OWNER_PARTS_MAX = PARTS_MAX * 3 // 4
 """Of one owner, so that nobody takes the room of everybody else: 150,000 clients. In a mesh of three gateways
 the replicas of one with very many clients have to keep them all."""
-_LATELY_READ_MAX = 512
-"""Some 6 kB each."""
+_LATELY_READ_MAX = 2_048
+"""Some 6 kB each. So many are between another taker's claim and its first copy, when very many move."""
 
 
 def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
@@ -43,6 +44,7 @@ class RecordStore:
         """Records, by owner."""
         self._of_owner: dict[GatewayName, dict[int, dict[ClientId, None]]] = {}
         """By owner and shard."""
+        self._unfit: dict[ClientId, None] = {}
         self._activities = 0
         """Counted through all clients."""
         self._of_address: ClientIndex[bytes] = ClientIndex()
@@ -60,6 +62,10 @@ class RecordStore:
     def get(self, client: ClientId) -> ClientRecord | None:
         kept = self._records.get(client)
         return self._lately_read.unpack(client, kept) if kept is not None else None
+
+    def forget_read(self) -> None:
+        """Nothing moves: records stay packed, until they are asked for again."""
+        self._lately_read.clear()
 
     def peek(self, client: ClientId) -> PackedRecord | None:
         """What is known of a record without looking into it. Not to be changed."""
@@ -82,14 +88,7 @@ class RecordStore:
         return self._counts[owner]
 
     def clients_of(self, owner: GatewayName) -> tuple[ClientId, ...]:
-        return tuple(client for shard in self._of_owner.get(owner, {}).values() for client in shard)
-
-    def kept_of(self, owner: GatewayName) -> Iterator[tuple[ClientId, PackedRecord]]:
-        """All clients of an owner, with what is known without looking into their records."""
-        records = self._records
-        return (
-            (client, records[client]) for shard in self._of_owner.get(owner, {}).values() for client in shard
-        )
+        return tuple(chain.from_iterable(self._of_owner.get(owner, {}).values()))
 
     def shards_of(self, owner: GatewayName) -> tuple[int, ...]:
         """Shards of an owner of which something is here."""
@@ -108,12 +107,11 @@ class RecordStore:
         """Other records of the same peer: it connected anew, or has several connections."""
         # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
         same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
-        found = dict.fromkeys((*self._peers.with_any(peer_keys(record.state)), *same))
-        return tuple(
-            self._lately_read.unpack(client, self._records[client])
-            for client in found
-            if client != record.client
-        )
+        found = dict.fromkeys(self._peers.with_any(peer_keys(record.state)) + same)
+        found.pop(record.client, None)
+        if not found:
+            return ()
+        return tuple(self._lately_read.unpack(client, self._records[client]) for client in found)
 
     def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
         """Records of clients that have a virtual address."""
@@ -137,6 +135,20 @@ class RecordStore:
         """True for a copy with which the client could not be taken over here."""
         kept = self.peek(client)
         return kept is not None and bool(kept.obstacle)
+
+    def note_obstacle(self, client: ClientId, obstacle: str) -> None:
+        """See `PackedRecord.obstacle`."""
+        kept = self._records[client]
+        kept.obstacle = obstacle
+        if obstacle:
+            self._unfit[client] = None
+        else:
+            self._unfit.pop(client, None)
+
+    def obstacles_of(self, owner: GatewayName) -> Iterator[str]:
+        """Of each of its clients that could not be taken over here."""
+        unfit = map(self._records.__getitem__, self._unfit)
+        return (kept.obstacle for kept in unfit if kept.owner == owner)
 
     def activity(self, client: ClientId) -> int:
         """Higher for a client whose owner told later of something that it had sent; 0 for one not known."""
@@ -181,7 +193,7 @@ class RecordStore:
             self._note_activity(packed)
         is_found_alike = has_same_ike_sas and after.has_children_of(before) and kept.owner == packed.owner
         known = None if is_found_alike else self._lately_read.unpack(record.client, kept)
-        if known is None or _index(known) == _index(record):
+        if known is None or (known.owner == record.owner and _index(known) == _index(record)):
             self._parts[packed.owner] += packed.parts - kept.parts
             self._records[record.client] = packed
         else:
@@ -298,6 +310,8 @@ class RecordStore:
         self._records[record.client] = packed
         self._parts[packed.owner] += packed.parts
         self._counts[packed.owner] += 1
+        if packed.obstacle:
+            self._unfit[record.client] = None
         shard = shard_of(record.client, owner=packed.owner)
         self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[record.client] = None
         self._of_address.replace(record.client, (), packed_addresses(record.state))
@@ -307,6 +321,7 @@ class RecordStore:
     def _unlink(self, record: ClientRecord) -> None:
         packed = self._records.pop(record.client)
         self._lately_read.forget(record.client)
+        self._unfit.pop(record.client, None)
         self._parts[packed.owner] -= packed.parts
         self._counts[packed.owner] -= 1
         if not self._counts[packed.owner]:
@@ -323,6 +338,6 @@ class RecordStore:
         self._peers.replace(record.client, peer_keys(record.state), ())
 
 
-def _index(record: ClientRecord) -> tuple[GatewayName, tuple[IpAddress, ...], IkeSpis, PeerKeys]:
-    """What a record is found by, besides its client."""
-    return record.owner, record.virtual_addresses, record.state.ike_sa.spis, peer_keys(record.state)
+def _index(record: ClientRecord) -> tuple[tuple[IpAddress, ...], IkeSpis, PeerKeys]:
+    """What a record is found by, besides its client and its owner."""
+    return record.virtual_addresses, record.state.ike_sa.spis, peer_keys(record.state)

@@ -269,9 +269,10 @@ class CoordinateMap:
     def take_wanted(self, count: int, useful: Callable[[GatewayName], bool]) -> list[GatewayName]:
         """Whom to ask now: those never heard, in turn."""
         taken: list[GatewayName] = []
-        for name in tuple(self._wanted):
+        for _ in range(len(self._wanted)):
             if len(taken) == count:
                 break
+            name = next(iter(self._wanted))
             del self._wanted[name]
             if useful(name):
                 # Until it answers.

@@ -247,7 +247,7 @@ class Outbox:
         letter = self._letters.get(to)
         if letter is None:
             letter = self._letters[to] = _Letter()
-        if isinstance(message, StreamPing | StreamAck):
+        if isinstance(message, (StreamPing, StreamAck)):
             letter.trials.append(message)
         else:
             letter.messages.append(message)
@@ -310,7 +310,11 @@ class Outbox:
                 continue
             if letter.trials:
                 sends.append(self._send(to, letter.trials[:MESSAGES_MAX], told, bulk=True))
-            sends += self._as_datagrams(to, letter, told, news)
+            if len(letter.messages) == 1 and news is None and not told:
+                # A ping or its answer, as nearly always.
+                sends.append(self._send(to, letter.messages))
+            else:
+                sends += self._as_datagrams(to, letter, told, news)
         self._letters.clear()
         if self._states:
             sends[:0] = self._states
@@ -320,10 +324,6 @@ class Outbox:
     def _as_datagrams(
         self, to: GatewayName, letter: _Letter, told: list[Update], news: News | None
     ) -> Iterator[Send]:
-        if len(letter.messages) == 1 and news is None and not told:
-            # A ping or its answer, as nearly always.
-            yield self._send(to, letter.messages)
-            return
         # Long news may get lost on the way, and come another way. A probe that gets lost is a suspicion.
         room_bytes = self._narrow_room_bytes if letter.messages else self._room_bytes
         if told:

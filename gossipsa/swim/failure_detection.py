@@ -101,11 +101,12 @@ class FailureDetector:
     def probe_watched(self, *, now_ns: int) -> None:
         """Probe watched members that were silent for their interval."""
         watch = self._node.watch
+        multiplier = self._health.multiplier
         for name, beat in watch.beats.items():
-            member = self._idle(name)
-            if member is None:
+            member = self._members.get(name)
+            if member is None or not member.state.live or name in self._prober.probes:
                 continue
-            due_ns = beat.due_ns(heard_ns=member.heard_ns, multiplier=self._health.multiplier)
+            due_ns = beat.due_ns(heard_ns=member.heard_ns, multiplier=multiplier)
             if now_ns >= due_ns + self._health.patience_ns - beat.interval_ns // SOON:
                 watch.beaten(name, now_ns=now_ns)
                 self.probe(member, accuse=True, now_ns=now_ns)
@@ -136,11 +137,6 @@ class FailureDetector:
         self._post(posts)
         for probe in failed:
             self._unanswered(probe, now_ns)
-
-    def _idle(self, name: GatewayName) -> Member | None:
-        """A live member that is not probed just now."""
-        member = self._members.get(name)
-        return member if member is not None and member.state.live and name not in self._prober else None
 
     def _relays_for(self, target: GatewayName) -> list[GatewayName]:
         return self._node.rings.relays(

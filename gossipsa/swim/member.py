@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from functools import lru_cache
 from ipaddress import ip_address
@@ -170,6 +170,8 @@ class Member(msgspec.Struct, kw_only=True):
             return self.update(now_ns=now_ns)
         if self.rumour is not None:
             return self.rumour
+        if self.suspicion is None and not self.evidence:
+            return None
         return self.accused(self.state, self.testimonies) if self.testimonies else None
 
     def accused(self, state: MemberState, evidence: tuple[Testimony, ...]) -> Update:
@@ -280,15 +282,14 @@ class Membership:
         """By witness, whom it suspects."""
         self.digest = TableDigest()
         """Of all members, and of ourselves as soon as that is put in."""
+        # The table's own method: each packet asks a dozen times.
+        self.get: Callable[[GatewayName], Member | None] = self._members.get
 
     def __len__(self) -> int:
         return len(self._members)
 
     def __iter__(self) -> Iterator[Member]:
         return iter(self._members.values())
-
-    def get(self, name: GatewayName) -> Member | None:
-        return self._members.get(name)
 
     def live(self, name: GatewayName) -> bool:
         member = self._members.get(name)

@@ -204,16 +204,13 @@ class LocalHealth(msgspec.Struct, kw_only=True):
     late_ns: int = 0
     """How late we are lately, on average."""
     looked_ns: int | None = None
+    patience_ns: int = 0
+    """How much longer than usual we wait for others, and between things that can wait."""
 
     @property
     def multiplier(self) -> int:
         """Factor for the patience of our probes."""
         return 1 + self.score
-
-    @property
-    def patience_ns(self) -> int:
-        """How much longer than usual we wait for others, and between things that can wait."""
-        return max(0, self.late_ns - self.late_allowed_ns)
 
     def late(self, late_ns: int, *, now_ns: int) -> None:
         """What was due had to wait so long for us, or not at all.
@@ -223,6 +220,7 @@ class LocalHealth(msgspec.Struct, kw_only=True):
         since_ns = 0 if self.looked_ns is None else min(now_ns - self.looked_ns, MEMORY_NS)
         self.late_ns += (min(late_ns, MEMORY_NS) - self.late_ns) * since_ns // MEMORY_NS
         self.looked_ns = now_ns
+        self.patience_ns = max(0, self.late_ns - self.late_allowed_ns)
 
     def worsen(self) -> None:
         self.score = min(self.score + 1, self.score_max)

@@ -19,7 +19,7 @@ from gossipsa.core.timers import earliest
 from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
 from gossipsa.swim.coordinates import Coordinate
 from gossipsa.swim.credentials import Credentials
-from gossipsa.swim.member import Member, MemberView, Place
+from gossipsa.swim.member import ClaimKey, Member, MemberView, Place
 from gossipsa.swim.messages import (
     Ack,
     DigestReply,
@@ -164,6 +164,11 @@ class Swim:
         member = self._members.get(name)
         return None if member is None else member.state
 
+    def claim_about(self, name: GatewayName) -> ClaimKey | None:
+        """The same, with the boot and incarnation of which it is believed."""
+        member = self._members.get(name)
+        return None if member is None else member.key
+
     def metadata_of(self, name: GatewayName) -> bytes | None:
         """What a member, or we, say of ourselves; None if it is unknown."""
         if name == self._name:
@@ -249,12 +254,13 @@ class Swim:
 
     def next_deadline_ns(self) -> int:
         """When `handle_tick` wants to be called, at the latest; may lie in the past."""
+        if self._deadline_ns is not None:
+            return self._deadline_ns
         if self._node.refutation.name_lost:
             return self._now_ns + HOUR_NS
         if self._scheduled_ns is None:
             return self._now_ns
-        if self._deadline_ns is None:
-            self._deadline_ns = self._find_deadline_ns()
+        self._deadline_ns = self._find_deadline_ns()
         return self._deadline_ns
 
     def watch(self, names: Collection[GatewayName]) -> None:

@@ -7,7 +7,6 @@ that has changed, whatever changed it.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
 
@@ -99,8 +98,10 @@ class Cases:
         self._remembered: dict[ClientId, None] = {}
         self._takeovers: dict[ClientId, Case] = {}
         self._moves: dict[ClientId, Case] = {}
+        self._members = dict.fromkeys(IN_TAKEOVER, self._takeovers) | dict.fromkeys(IN_MOVE, self._moves)
+        """To which of those two a state belongs."""
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
-        self.counts: Counter[State] = Counter()
+        self.counts = dict.fromkeys(State, 0)
         """How many are in each state of a takeover or a move."""
         self._entered: dict[tuple[State | None, State], Action] = {}
         self._waited: dict[State, Action] = {}
@@ -149,6 +150,10 @@ class Cases:
     def takeovers(self) -> Iterator[Case]:
         """In the order in which they began. They may end meanwhile."""
         return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
+
+    @property
+    def has_takeovers(self) -> bool:
+        return bool(self._takeovers)
 
     def moves(self) -> Iterator[Case]:
         """The same of moves."""
@@ -236,14 +241,14 @@ class Cases:
             left(case)
         case.state, case.cause = after, event
         self._changed[case.client] = case
-        for states, members in ((IN_TAKEOVER, self._takeovers), (IN_MOVE, self._moves)):
-            if before in states:
-                self.counts[before] -= 1
-            if after in states:
-                self.counts[after] += 1
-                members[case.client] = case
-            else:
-                members.pop(case.client, None)
+        left_members, members = self._members.get(before), self._members.get(after)
+        if left_members is not None:
+            self.counts[before] -= 1
+            if left_members is not members:
+                del left_members[case.client]
+        if members is not None:
+            self.counts[after] += 1
+            members[case.client] = case
         if case.in_takeover is not None and after not in IN_TAKEOVER:
             self.listen(case)
         return True

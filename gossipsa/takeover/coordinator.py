@@ -89,13 +89,13 @@ class Coordinator(Part):
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return earliest(
-            self._dead_gateways.next_deadline_ns(has_room=self.takeovers.room > 0, now_ns=now_ns),
+            self._dead_gateways.next_deadline_ns(has_room=self.takeovers.room_for_many > 0, now_ns=now_ns),
             self.takeovers.next_deadline_ns(now_ns=now_ns),
         )
 
     def tick(self, *, now_ns: int) -> None:
         """Whatever is due. Never fails for being called early."""
-        for client in self._dead_gateways.tick(room=self.takeovers.room, now_ns=now_ns):
+        for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, now_ns=now_ns):
             record = self._store.get(client) if self._cases.being_taken(client) is None else None
             if record is not None:
                 self.takeovers.begin(record, is_our_turn=True, now_ns=now_ns)

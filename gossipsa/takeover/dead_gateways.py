@@ -183,8 +183,7 @@ class DeadGateways(Part):
             dead.unbegun.add(self._store.clients_of(name))
             if dead.unbegun:
                 self._outbox.report("takeover-begun", gateway=name, count=len(dead.unbegun))
-            obstacles = (kept.obstacle for _, kept in self._store.kept_of(name) if kept.obstacle)
-            self._tell_of_unfit(name, Counter(map(Obstacle.of, obstacles)))
+            self._tell_of_unfit(name, Counter(map(Obstacle.of, self._store.obstacles_of(name))))
 
     def _tell_of_unfit(self, name: GatewayName, counts: Counter[str]) -> None:
         """Those that cannot be taken over here are held: another gateway may, or the owner comes back."""

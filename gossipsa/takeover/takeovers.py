@@ -123,6 +123,12 @@ class Takeovers(Part):
         """How many more clients may be claimed now."""
         return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - self._cases.claimed)
 
+    @property
+    def room_for_many(self) -> int:
+        """The same, once it is worth a message to the other holders: none is sent for each free slot."""
+        room = self.room
+        return room if room > self._settings.installs_at_once_max // 2 else 0
+
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return now_ns if self._has_next or (self._unclaimed and self.room) else None
 

@@ -18,7 +18,6 @@ import heapq
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import count
-from operator import itemgetter
 
 from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
 from gossipsa.replication.packed_record import PackedRecord
@@ -27,6 +26,9 @@ from gossipsa.takeover.part import Part, Shared
 
 SHARED_MIN = 256
 """Fewer clients are with the nearest replica as soon as with several."""
+_ORDERED_AT_ONCE = 2_048
+"""Some 3 ms of work."""
+_DONE = object()
 _MS = 1_000_000
 _TURN_MARGIN_NS = 250 * _MS
 _TURN_JITTER_NS = 50 * _MS
@@ -100,6 +102,11 @@ class Turns(Part):
         return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
 
+_Alike = tuple[int, int]
+"""The identities of a record's replicas and address. Records share these two objects: to compare them by
+value would take most of the time."""
+
+
 class _Line:
     """Clients whose turn comes together."""
 
@@ -123,6 +130,9 @@ class Unbegun:
         self._clients: dict[ClientId, None] = {}
         self._lines: list[_Line] = []
         self._is_in_order = True
+        self._ordering: Iterator[None] | None = None
+        """What is left to do of putting very many in order."""
+        self._now_ns = 0
 
     def __len__(self) -> int:
         return len(self._clients)
@@ -143,14 +153,18 @@ class Unbegun:
 
     def next_due_ns(self) -> int | None:
         """When there is somebody to begin with; may lie in the past."""
-        if not self._is_in_order:
+        if not self._is_in_order or self._ordering is not None:
             return 0 if self._clients else None
         return min((line.due_ns for line in self._lines), default=None)
 
     def take(self, at_most: int, *, now_ns: int) -> Iterator[ClientId]:
         """Those whose turn it is, so many of them."""
+        self._now_ns = now_ns
         if not self._is_in_order:
-            self._put_in_order(now_ns)
+            self._is_in_order, self._lines = True, []
+            self._ordering = self._put_in_order()
+        if self._ordering is not None and next(self._ordering, _DONE) is _DONE:
+            self._ordering = None
         for line in self._lines:
             if line.replicas and now_ns >= line.due_ns:
                 line.due_ns = max(
@@ -163,28 +177,47 @@ class Unbegun:
                 if kept is not None and kept.owner == self._owner:
                     at_most -= 1
                     yield client
-        self._lines = [line for line in self._lines if line.clients]
+        if self._ordering is None:
+            self._lines = [line for line in self._lines if line.clients]
 
-    def _put_in_order(self, now_ns: int) -> None:
-        self._is_in_order = True
-        found = []
-        for client in self._clients:
+    def _put_in_order(self) -> Iterator[None]:
+        """Makes the lines, the most active clients first. Yields whenever others are to have their turn."""
+        activities: dict[ClientId, int] = {}
+        counts: Counter[_Alike] = Counter()
+        clients = tuple(self._clients)
+        for start in range(0, len(clients), _ORDERED_AT_ONCE):
+            if start:
+                yield
+            for client, kept in self._still_kept(clients[start : start + _ORDERED_AT_ONCE]):
+                activities[client] = kept.activity
+                counts[id(kept.replicas), id(kept.address)] += 1
+        ordered = sorted(activities, key=activities.__getitem__)
+        self._clients = dict.fromkeys(ordered)
+        ours = _Line(self._now_ns)
+        self._lines.append(ours)
+        lines: dict[_Alike, list[_Line]] = {}
+        for end in range(len(ordered), 0, -_ORDERED_AT_ONCE):
+            if len(ordered) > _ORDERED_AT_ONCE:
+                yield
+            further: dict[_Line, list[ClientId]] = {}
+            for client, kept in self._still_kept(ordered[max(0, end - _ORDERED_AT_ONCE) : end]):
+                alike = id(kept.replicas), id(kept.address)
+                shares = lines.get(alike)
+                if shares is None:
+                    shares = lines[alike] = self._shares(kept, counts[alike], ours, self._now_ns)
+                    self._lines += [line for line in shares if line is not ours]
+                further.setdefault(shares[kept.share % len(shares)], []).append(client)
+            for line, less_active in further.items():
+                line.clients[:0] = less_active
+
+    def _still_kept(self, clients: Iterable[ClientId]) -> Iterator[tuple[ClientId, PackedRecord]]:
+        """The others are forgotten."""
+        for client in clients:
             kept = self._store.peek(client)
             if kept is not None and kept.owner == self._owner:
-                found.append((kept.activity, client, kept))
-        found.sort(key=itemgetter(0))
-        # Records share these two objects: to compare them by value would take most of the time.
-        counts = Counter((id(kept.replicas), id(kept.address)) for _, _, kept in found)
-        ours = _Line(now_ns)
-        lines: dict[tuple[int, int], list[_Line]] = {}
-        for _, client, kept in found:
-            alike = id(kept.replicas), id(kept.address)
-            shares = lines.get(alike)
-            if shares is None:
-                shares = lines[alike] = self._shares(kept, counts[alike], ours, now_ns)
-            shares[kept.share % len(shares)].clients.append(client)
-        self._clients = dict.fromkeys(client for _, client, _ in found)
-        self._lines = [ours, *(line for shares in lines.values() for line in shares if line is not ours)]
+                yield client, kept
+            else:
+                del self._clients[client]
 
     def _shares(self, kept: PackedRecord, clients: int, ours: _Line, now_ns: int) -> list[_Line]:
         """The lines of clients like this one, so many of them: one, or one a replica."""

@@ -57,11 +57,11 @@ class _Opener:
         """Raises SealError."""
         header = data[:HEADER_BYTES]
         counter = int.from_bytes(header[-8:], "big")
-        verdict = self._window.check(counter)
-        if verdict is not ReplayVerdict.FRESH:
+        is_next = counter == self._window.top_sequence + 1
+        if not is_next and (verdict := self._window.check(counter)) is not ReplayVerdict.FRESH:
             raise SealError("replayed" if verdict is ReplayVerdict.DUPLICATE else "too old")
         payload = self._cipher.open(counter, header, data[HEADER_BYTES:])
-        self._window = self._window.accept(counter)
+        self._window = self._window.follow() if is_next else self._window.accept(counter)
         return payload
 
 

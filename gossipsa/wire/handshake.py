@@ -140,12 +140,12 @@ def pair_context(mesh: str, initiator: GatewayName, responder: GatewayName) -> b
 
 def is_hello(data: bytes) -> bool:
     """By its header alone."""
-    return data[:1] != b"" and data[0] in _VERSIONS and data[1:2] == bytes((HELLO,))
+    return len(data) > 1 and data[1] == HELLO and data[0] in _VERSIONS
 
 
 def is_handshake(data: bytes) -> bool:
     """By its header alone: a hello, or a welcome."""
-    return data[:1] != b"" and data[0] in _VERSIONS and data[1:2] in (bytes((HELLO,)), bytes((WELCOME,)))
+    return len(data) > 1 and data[1] in (HELLO, WELCOME) and data[0] in _VERSIONS
 
 
 def hint_of_hello(hello: bytes) -> bytes:

@@ -127,7 +127,7 @@ def open_sealed(key: bytes, number: int, sealed: bytes, *, associated: bytes = b
 
 def nonce(number: int) -> bytes:
     """The number of a message as ChaChaPoly takes it (section 12.3)."""
-    return bytes(4) + number.to_bytes(8, "little")
+    return (number << 32).to_bytes(12, "little")
 
 
 def _hkdf(chaining_key: bytes, material: bytes) -> tuple[bytes, bytes]:

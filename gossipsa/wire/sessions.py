@@ -152,8 +152,7 @@ class Sessions:
         if silent or now_ns - session.made_ns > _SESSION_AGE_RENEW_NS:
             # The peer may have restarted and lost the session: a new handshake tells.
             out.extend(self._say_hello(conversation, now_ns))
-        else:
-            hellos = self._greetings.better_hellos(conversation, session, now_ns)
+        elif hellos := self._greetings.better_hellos(conversation, session, now_ns):
             out.extend(Outgoing(to, channel, hello) for hello in hellos)
         conversation.spoke_ns = now_ns
         return tuple(out)

@@ -11,7 +11,7 @@ import trio.testing
 from gossipsa.core.effects import RouteClient, UnblockClient
 from gossipsa.core.inputs import ClientActivated, ClientFailed, ClientInstalled, ClientRemoved
 from gossipsa.daemon.client_installer import RouteAnew
-from gossipsa.daemon.client_parts import UnblockableError, outbound_blocks, outbound_id
+from gossipsa.daemon.client_parts import UnblockableError, outbound_blocks, outbound_id, traffic_pairs
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.ipsec.traffic_selector import TrafficSelector
@@ -532,7 +532,7 @@ async def test_block_that_one_client_needs_is_not_taken_away_for_another(
     bench = Bench()
     (leaving, state), (coming, _) = bench.client(1), bench.client(2)
     blocks = outbound_blocks(state)
-    await bench.backends.block({leaving: blocks})
+    await bench.backends.block({leaving: traffic_pairs(state)})
     unblock = bench.kernel.unblock_outbound
 
     async def unblock_late(unneeded):
@@ -543,6 +543,6 @@ async def test_block_that_one_client_needs_is_not_taken_away_for_another(
     async with trio.open_nursery() as nursery:
         nursery.start_soon(bench.backends.unblock, [leaving])
         await trio.lowlevel.checkpoint()
-        nursery.start_soon(bench.backends.block, {coming: blocks})
+        nursery.start_soon(bench.backends.block, {coming: traffic_pairs(state)})
 
     assert not any(bench.sad.unblock_outbound(blocks)), "it is there, or nothing was refused"

@@ -1,13 +1,13 @@
-"""What survived a full collection is not looked at by the next one, if it is very much."""
+"""What has survived is not looked at again, but now and then if it is not very much."""
 
 from __future__ import annotations
 
 import gc
-import time
 from collections.abc import Iterator
-from types import SimpleNamespace
 
 import pytest
+import trio
+from trio.testing import MockClock
 
 from gossipsa.daemon import collector
 from gossipsa.identifiers import Secret
@@ -27,9 +27,8 @@ class Loop:
 
 
 @pytest.fixture(autouse=True)
-def _as_before(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _as_before() -> Iterator[None]:
     thresholds = gc.get_threshold()
-    monkeypatch.setattr(collector, "_next_thaw_s", [0.0])
     yield
     gc.set_threshold(*thresholds)
     gc.callbacks.remove(collector._freeze)
@@ -37,13 +36,6 @@ def _as_before(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     gc.collect()
 
 
-@pytest.fixture
-def very_much(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever there is counts as very much."""
-    monkeypatch.setattr(collector, "THAWED_OBJECTS_MAX", 0)
-
-
-@pytest.mark.usefixtures("very_much")
 def test_survivors_are_looked_at_once() -> None:
     secrets = [Secret(bytes(32)) for _ in range(1_000)]
     collector.freeze_survivors()
@@ -52,7 +44,6 @@ def test_survivors_are_looked_at_once() -> None:
     assert not any(isinstance(each, Secret) for each in gc.get_objects())
 
 
-@pytest.mark.usefixtures("very_much")
 def test_survivors_are_freed_when_nobody_refers_to_them() -> None:
     secrets = [Secret(bytes(32)) for _ in range(1_000)]
     collector.freeze_survivors()
@@ -62,7 +53,6 @@ def test_survivors_are_freed_when_nobody_refers_to_them() -> None:
     assert gc.get_freeze_count() <= before - 1_000
 
 
-@pytest.mark.usefixtures("very_much")
 def test_young_cycles_are_still_found() -> None:
     collector.freeze_survivors()
     gc.collect()
@@ -72,17 +62,19 @@ def test_young_cycles_are_still_found() -> None:
     assert not Loop.alive
 
 
-def test_cycles_that_come_loose_late_are_found_where_there_is_not_very_much(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize(
+    ("is_very_much", "is_busy", "left"), [(False, False, 0), (True, False, 1), (False, True, 1)]
+)
+async def test_cycles_that_come_loose_late_are_found_when_that_holds_nobody_up(
+    monkeypatch: pytest.MonkeyPatch, autojump_clock: MockClock, is_very_much: bool, is_busy: bool, left: int
 ) -> None:
-    monkeypatch.setattr(collector, "THAWED_OBJECTS_MAX", 10 * len(gc.get_objects()))
+    monkeypatch.setattr(collector, "THAWED_OBJECTS_MAX", 0 if is_very_much else 10 * len(gc.get_objects()))
     loop = Loop()
     collector.freeze_survivors()
     gc.collect()
     del loop
     gc.collect()
     assert Loop.alive
-    later_s = time.monotonic() + collector.THAW_INTERVAL_S
-    monkeypatch.setattr(collector, "time", SimpleNamespace(monotonic=lambda: later_s))
-    gc.collect()
-    assert not Loop.alive
+    with trio.move_on_after(collector.THAW_INTERVAL_S + 1):
+        await collector.thaw_now_and_then(lambda: is_busy)
+    assert Loop.alive == left

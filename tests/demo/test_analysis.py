@@ -6,6 +6,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address
 from itertools import pairwise
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -114,11 +115,11 @@ BROKEN: dict[str, tuple[ClientObservation, set[FailureKind]]] = {
         {FailureKind.CUT_OFF},
     ),
     "sequence number of the first gateway used by the second": (
-        with_last_packet(MOVED, replace(LAST, sequence=FIRST.sequence)),
+        with_last_packet(MOVED, msgspec.structs.replace(LAST, sequence=FIRST.sequence)),
         {FailureKind.NUMBER_REUSED},
     ),
     "initialisation vector used twice": (
-        with_last_packet(MOVED, replace(LAST, iv=FIRST.iv)),
+        with_last_packet(MOVED, msgspec.structs.replace(LAST, iv=FIRST.iv)),
         {FailureKind.IV_REUSED},
     ),
     "ESP before the client answered the redirect": (
@@ -186,7 +187,7 @@ def test_every_kind_of_failure_is_tripped_by_a_test() -> None:
 
 
 def test_the_same_number_under_another_key_is_no_reuse() -> None:
-    rekeyed = replace(LAST, spi=0x9999, sequence=FIRST.sequence, iv=FIRST.iv)
+    rekeyed = msgspec.structs.replace(LAST, spi=0x9999, sequence=FIRST.sequence, iv=FIRST.iv)
 
     assert judge([with_last_packet(MOVED, rekeyed)], RUN).is_success
 

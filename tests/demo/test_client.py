@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from examples.demo.client import Client
 from examples.demo.client_states import ESP_SUITES, invent_client
-from examples.demo.inner_packet import build_inner_packet, number_in
+from examples.demo.inner_packet import build_inner_packet, inner_header, number_in
 from examples.demo.observation import Move
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
@@ -237,9 +237,8 @@ def test_a_damaged_redirect_is_refused(data: st.DataObject) -> None:
 
 @given(st.integers(0, 2**64 - 1))
 def test_inner_packets_carry_their_number(number: int) -> None:
-    packet = build_inner_packet(
-        source=IPv4Address("10.77.0.1"), destination=IPv4Address("10.78.0.1"), number=number
-    )
+    header = inner_header(source=IPv4Address("10.77.0.1"), destination=IPv4Address("10.78.0.1"))
+    packet = build_inner_packet(header, number=number)
 
     assert number_in(packet) == number
     assert number_in(packet[:-1]) is None

@@ -4,6 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.kernel.network_index import NetworkIndex
+from gossipsa.kernel.prefix import prefix_of
 
 NETWORKS = st.builds(
     lambda number, bits: ip_network((number & ~((1 << (32 - bits)) - 1), bits)),
@@ -16,14 +17,22 @@ NETWORKS = st.builds(
 def test_finds_exactly_what_overlaps(added: list, removed: list, asked) -> None:
     index: NetworkIndex[int] = NetworkIndex()
     for number, network in enumerate(added):
-        index.add(network, number)
+        index.add(prefix_of(network), number)
     for network in removed:
         for number, other in enumerate(added):
             if other == network:
-                index.remove(network, number)
+                index.remove(prefix_of(network), number)
     wanted = {
         number
         for number, network in enumerate(added)
         if network not in removed and network.version == asked.version and network.overlaps(asked)
     }
-    assert sorted(index.overlapping(asked)) == sorted(wanted)
+    assert sorted(index.overlapping(prefix_of(asked))) == sorted(wanted)
+
+
+@given(NETWORKS, NETWORKS)
+def test_prefixes_say_what_ipaddress_says(one, other) -> None:
+    prefix = prefix_of(one)
+    assert prefix.to_network() == one
+    assert prefix.ends() == (one.network_address, one.broadcast_address)
+    assert prefix.holds(prefix_of(other)) == (one.version == other.version and other.subnet_of(one))

@@ -76,9 +76,7 @@ def test_an_answer_from_an_address_that_another_gateway_may_have_is_no_sign_of_l
 def test_clients_that_cannot_be_taken_over_here_are_told_of_together() -> None:
     taker = Taker()
     for client in taker.store.clients():
-        kept = taker.store.peek(client)
-        assert kept is not None
-        kept.obstacle = Obstacle.NO_CHILD.because("net")
+        taker.store.note_obstacle(client, Obstacle.NO_CHILD.because("net"))
     taker.begun(answers=False)
     (report,) = (
         effect

@@ -19,7 +19,6 @@ from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.kernel.covering_network import destination_of, network_of
-from gossipsa.kernel.network_index import overlap
 from gossipsa.kernel.xfrm.netlink import (
     HEADER,
     NLM_F_CREATE,
@@ -141,7 +140,7 @@ class Routes:
             destination: own
             for destination, network in claimed.items()
             for own in attached
-            if overlap(network, own)
+            if network.version == own.version and network.overlaps(own)
         }
 
     async def dump(self) -> tuple[Destination, ...]:

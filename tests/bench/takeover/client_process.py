@@ -31,6 +31,7 @@ _BUFFER_BYTES = 16 << 20
 _SO_RCVBUFFORCE = 33
 _DATAGRAM_BYTES_MAX = 2_048
 _AT_ONCE = 128
+_GATHER_S = 0.002
 _SPI_BYTES = 4
 _SLACK_NS = 1_000_000_000
 
@@ -162,6 +163,9 @@ def main() -> None:
                     return
                 print(msgspec.json.encode(_answer(crowd, line)).decode(), flush=True)
             wait_s = crowd.send_due()
+            if 0 < wait_s < _GATHER_S:
+                # To wake up for each of ten thousand packets a second would cost more than they do.
+                time.sleep(_GATHER_S)
 
 
 if __name__ == "__main__":

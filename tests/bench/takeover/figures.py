@@ -21,11 +21,12 @@ class ClientsSaw(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Takeover(msgspec.Struct, frozen=True, kw_only=True):
-    """One death."""
+    """One death. Of a drain, the operator's word stands for both kill and verdict."""
 
     clients: int
     """Of the gateway that died."""
     takers: int
+    is_drain: bool
     verdict_s: float
     """From the kill to the first verdict."""
     first_s: float
@@ -38,12 +39,16 @@ class Takeover(msgspec.Struct, frozen=True, kw_only=True):
     """Clients that did not answer, or had no packet in the end."""
     failures: dict[str, int]
     cpu_ms_a_client: float
-    """CPU time of all takers from the kill to the last answer, beside what they took before."""
+    """CPU time of all gateways that live from the kill to the last answer, beside what they took before."""
     floor_ms_a_client: float
     """See floor.py; of the same run."""
     silence_before_s: float
     """Longest silence of any client of the takers before the death."""
     silence_s: float
     """The same around the death."""
+    longest_step_ms: float
+    """For so much processor time the event loop of a taker was held up: see timed_gateway.py."""
+    longest_status_s: float
+    """Until a taker, or the gateway that is drained, answered an operator meanwhile."""
     peak_rss_mib: float
     """Of a taker."""

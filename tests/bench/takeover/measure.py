@@ -1,4 +1,4 @@
-"""One death after the other, each in a mesh of its own."""
+"""One death, or drain, after the other, each in a mesh of its own."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.codec import encode
+from tests.bench.takeover import timed_gateway
 from tests.bench.takeover.figures import ClientsSaw, Takeover
 from tests.bench.takeover.floor import measure_floor
 
@@ -34,6 +35,8 @@ _OWN_PACKETS_A_SECOND = 10
 _START_TIMEOUT_S = 60.0
 _COPIES_TIMEOUT_S = 120.0
 _TAKEOVER_TIMEOUT_S = 60.0
+_DRAIN_A_CLIENT_S = 0.01
+_ASKED_EVERY_S = 0.5
 _BEFORE_S = 4.0
 _AFTER_S = 4.0
 _TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
@@ -81,12 +84,15 @@ class ClientProcess:
 
 
 def measure(sizes: Sequence[int], takers: Sequence[int], results: Path) -> list[Takeover]:
-    """A death for each pair. Results stay in `results` as takeover.json."""
+    """A death for each pair, and a drain for each size. Results stay in `results` as takeover.json."""
     found = []
     for clients in sizes:
         for count in takers:
             print(f"takeover: {clients} clients, {count} takers", file=sys.stderr, flush=True)
             found.append(trio.run(partial(measure_takeover, clients=clients, takers=count)))
+    for clients in sizes:
+        print(f"drain: {clients} clients, {_COPIES} takers", file=sys.stderr, flush=True)
+        found.append(trio.run(partial(measure_takeover, clients=clients, takers=_COPIES, is_drain=True)))
     results.mkdir(parents=True, exist_ok=True)
     (results / "takeover.json").write_bytes(msgspec.json.format(msgspec.json.encode(found)))
     return found
@@ -111,9 +117,14 @@ async def _client_process(packets_a_second: float) -> AsyncIterator[ClientProces
 
 
 async def measure_takeover(
-    *, clients: int, takers: int, packets_a_second: float = 1.0, python: Sequence[str] = (sys.executable,)
+    *,
+    clients: int,
+    takers: int,
+    is_drain: bool = False,
+    packets_a_second: float = 1.0,
+    python: Sequence[str] = timed_gateway.PYTHON,
 ) -> Takeover:
-    """Kill a gateway with so many clients.
+    """Kill a gateway with so many clients, or drain it.
 
     Raises:
         BenchError: the mesh did not come up, or did not get hold of its clients.
@@ -151,7 +162,9 @@ async def measure_takeover(
             await crowd.begin(orphans, directory / "orphans")
             await others.begin(served, directory / "served")
             events = EventFiles(places)
-            return await _kill(victim, living, crowd=crowd, others=others, clients=clients, events=events)
+            return await _kill(
+                victim, living, crowd=crowd, others=others, clients=clients, events=events, is_drain=is_drain
+            )
 
 
 async def _kill(
@@ -162,19 +175,30 @@ async def _kill(
     others: ClientProcess,
     clients: int,
     events: EventFiles,
+    is_drain: bool,
 ) -> Takeover:
+    takers = len(living)
+    if is_drain:
+        living = (victim, *living)
     await trio.sleep(1)
     started_at_ns = time.monotonic_ns()
     cpu_before_s = [_cpu_s(gateway.pid) for gateway in living]
     await trio.sleep(_BEFORE_S)
     killed_at_ns = time.monotonic_ns()
     cpu_killed_s = [_cpu_s(gateway.pid) for gateway in living]
-    victim.kill()
+    if is_drain:
+        await victim.ask("drain")
+    else:
+        victim.kill()
 
     async def have_moved() -> bool:
         return int(await crowd.ask(f"moved {victim.files.ike}")) == clients
 
-    await comes_true(have_moved, _TAKEOVER_TIMEOUT_S)
+    answers_s = [0.0]
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_ask_on, living[0], answers_s)
+        await comes_true(have_moved, _TAKEOVER_TIMEOUT_S + is_drain * clients * _DRAIN_A_CLIENT_S)
+        nursery.cancel_scope.cancel()
     moved_at_ns = time.monotonic_ns()
     cpu_moved_s = [_cpu_s(gateway.pid) for gateway in living]
     await trio.sleep(_AFTER_S)
@@ -184,15 +208,21 @@ async def _kill(
     around = await _saw(others, victim, killed_at_ns, killed_at_ns, ended_at_ns)
     events.look()
     verdicts_ns = events.times_of("takeover-begun", gateway=victim.files.name, since_ns=killed_at_ns)
-    if not verdicts_ns:
+    if not verdicts_ns and not is_drain:
         raise BenchError("nobody took the killed gateway for dead")
-    verdict_ns = verdicts_ns[0]
+    verdict_ns = killed_at_ns if is_drain else verdicts_ns[0]
     busy_s = sum(cpu_moved_s) - sum(cpu_killed_s)
     at_rest = (sum(cpu_killed_s) - sum(cpu_before_s)) / (killed_at_ns - started_at_ns)
     idle_s = at_rest * (moved_at_ns - killed_at_ns)
+    steps_ms = [
+        step_ms
+        for gateway in living
+        for step_ms in timed_gateway.steps_ms(gateway.files.log, since_ns=killed_at_ns, until_ns=ended_at_ns)
+    ]
     return Takeover(
         clients=clients,
-        takers=len(living),
+        takers=takers,
+        is_drain=is_drain,
         verdict_s=(verdict_ns - killed_at_ns) / 1e9,
         first_s=(saw.answered_ns[0] - verdict_ns) / 1e9 if saw.answered_ns else 0,
         answered_s=(saw.answered_ns[-1] - verdict_ns) / 1e9 if saw.answered_ns else 0,
@@ -203,8 +233,19 @@ async def _kill(
         floor_ms_a_client=measure_floor(_FLOOR_CLIENTS),
         silence_before_s=before.longest_silences_ns[-1] / 1e9,
         silence_s=around.longest_silences_ns[-1] / 1e9,
+        longest_step_ms=max(steps_ms, default=0),
+        longest_status_s=max(answers_s),
         peak_rss_mib=max(_peak_mib(gateway.pid) for gateway in living),
     )
+
+
+async def _ask_on(gateway: GatewayProcess, answers_s: list[float]) -> None:
+    """As an operator who watches: notes how long each answer takes."""
+    while True:
+        await trio.sleep(_ASKED_EVERY_S)
+        asked_s = trio.current_time()
+        await gateway.summary()
+        answers_s.append(trio.current_time() - asked_s)
 
 
 async def _saw(
