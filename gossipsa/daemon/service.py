@@ -29,6 +29,7 @@ from gossipsa.core.inputs import (
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.backends import Backends
+from gossipsa.daemon.batches import batches
 from gossipsa.daemon.client_checker import ClientChecker
 from gossipsa.daemon.client_installer import ClientInstaller
 from gossipsa.daemon.client_keeper import ClientKeeper
@@ -39,7 +40,8 @@ from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.examiner import Examiner
-from gossipsa.daemon.ike_daemon import IkeDaemon
+from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.ike_daemon import IkeDaemon, IkeDaemonEvent
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
 from gossipsa.daemon.installer import Installer
@@ -304,19 +306,24 @@ class Service:
         return self._successor is not None and self._successor.pid is not None
 
     async def _follow_ike_daemon(self, inputs: trio.MemorySendChannel[Input]) -> None:
-        async for event in self._ike.events():
-            match event:
-                case IkeDaemonStarted():
-                    self._ike_daemon_seen.set()
-                    self._addresses.look_again()
-                case MeansChanged():
-                    self._addresses.look_again()
-                case ClientChanged(client=client, state=state):
-                    self._counters.follow(client, state)
-                    self._installer.follow(client, state)
-                case ClientDeleted(client=client):
-                    self._counters.forget(client)
-            await inputs.send(event)
+        async for events in batches(self._ike.events()):
+            for event in events:
+                self._follow(event)
+            for gathered in gather(events):
+                await inputs.send(gathered)
+
+    def _follow(self, event: IkeDaemonEvent) -> None:
+        match event:
+            case ClientChanged(client=client, state=state):
+                self._counters.follow(client, state)
+                self._installer.follow(client, state)
+            case ClientDeleted(client=client):
+                self._counters.forget(client)
+            case IkeDaemonStarted():
+                self._ike_daemon_seen.set()
+                self._addresses.look_again()
+            case MeansChanged():
+                self._addresses.look_again()
 
     async def _follow_limits(self, inputs: trio.MemorySendChannel[Input]) -> None:
         async for event in self._kernel.limit_events():

@@ -10,6 +10,8 @@ high half of an ESN is never used here.
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 import msgspec
 
 LANE_COUNT = 64
@@ -53,6 +55,7 @@ class LaneBook(msgspec.Struct, frozen=True, gc=False):
         fresh = lanes & ALL_LANES & ~self.seen
         return LaneBook(held=self.held | fresh, seen=self.seen | fresh)
 
+    @lru_cache(maxsize=256)  # noqa: B019 - a value, and most keys have one of a few.
     def give(self, *, keep: int = 0) -> tuple[LaneBook, int]:
         """Gives some lanes away for good: at most eight, at most a quarter, adjacent ones if possible.
 

@@ -4,15 +4,16 @@ Pools in an IKE daemon's memory forget their leases when it restarts. So the own
 client's home which address it has (`AddressBook`). The home has its IKE daemon keep these addresses
 (`KeptAddresses`), and where that cannot, sees when one is given to somebody else, or was before it was told.
 The owner tells the whole list, anew whenever it changed or the home came back: nothing needs to be
-acknowledged.
+acknowledged. Of a long list it tells at once only what is added; the whole, the more rarely the longer it is.
 """
 
 from __future__ import annotations
 
-from functools import lru_cache
+from itertools import chain, islice
+
+import msgspec
 
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
-from gossipsa.ipsec.security_association import Identity
 from gossipsa.replication.messages import in_parts
 from gossipsa.replication.peer_index import hash_of_identities
 from gossipsa.replication.record import ClientRecord
@@ -21,8 +22,21 @@ from gossipsa.takeover.part import Part, Shared
 
 ADDRESSES_A_MESSAGE_MAX = 1024
 ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
-_PEERS_MAX = 16_384
-"""Whose digests are remembered: lists are made anew each second."""
+_TOLD_AGAIN_NS = 4_000_000
+"""For each address of a long list, until the whole is told again: 40 s for ten thousand."""
+
+
+class _Home(msgspec.Struct):
+    """What our clients have of one gateway's addresses."""
+
+    held: dict[ClientId, tuple[HeldAddress, ...]] = {}
+    added: list[HeldAddress] = []
+    """Since it was last told anything."""
+    told: tuple[HeldAddress, ...] = ()
+    """The whole list, as it was told last."""
+    told_ns: int = 0
+    is_current: bool = True
+    """False if that may be another one than `held` makes."""
 
 
 class AddressBook(Part):
@@ -30,7 +44,7 @@ class AddressBook(Part):
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
-        self._told: dict[GatewayName, tuple[HeldAddress, ...]] = {}
+        self._homes: dict[GatewayName, _Home] = {}
         self._held: dict[GatewayName, dict[IpAddress, bytes]] = {}
         self._silent_ns: dict[GatewayName, int] = {}
         """Since when those are dead of whom there is a list."""
@@ -42,7 +56,7 @@ class AddressBook(Part):
     def held(self) -> frozenset[IpAddress]:
         """Addresses of our pools that clients of other gateways have; one object while nothing changes."""
         if self._addresses is None:
-            self._addresses = frozenset(address for held in self._held.values() for address in held)
+            self._addresses = frozenset[IpAddress]().union(*self._held.values())
         return self._addresses
 
     def gateway_restarted(self, name: GatewayName) -> None:
@@ -52,7 +66,9 @@ class AddressBook(Part):
 
     def gateway_alive(self, name: GatewayName) -> None:
         """It may have missed, or forgotten, what it was told."""
-        self._told.pop(name, None)
+        home = self._homes.get(name)
+        if home is not None:
+            home.told, home.is_current = (), False
 
     def tell(self, *, now_ns: int) -> None:
         """Tells homes that live what changed. Called about each second."""
@@ -63,20 +79,38 @@ class AddressBook(Part):
                 # Whoever was to take its clients over has done so, or given up.
                 self._forget(name)
         self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
-        lists: dict[GatewayName, list[HeldAddress]] = {name: [] for name in self._told}
-        is_alive: dict[GatewayName, bool] = {}
-        for record in self._replicator.away():
-            home = record.home
-            if home not in is_alive:
-                is_alive[home] = self._peers.is_alive(home)
-            if is_alive[home]:
-                held = lists.setdefault(home, [])
-                held.extend(HeldAddress(address, _peer_of(record)) for address in record.virtual_addresses)
-        for name, held in lists.items():
-            wanted = tuple(held[:ADDRESSES_OF_A_GATEWAY_MAX])
-            if self._told.get(name, ()) == wanted or not self._peers.is_alive(name):
-                continue
-            self._told[name] = wanted
+        for client, is_here in self._replicator.take_away_news():
+            self._note(client, is_here=is_here)
+        for name, home in self._homes.items():
+            if not home.is_current and self._peers.is_alive(name):
+                self._tell_home(name, home, now_ns)
+            home.added.clear()
+
+    def _note(self, client: ClientId, *, is_here: bool) -> None:
+        """A client of another gateway's pools came, changed or went."""
+        if not is_here:
+            for home in self._homes.values():
+                if home.held.pop(client, None):
+                    home.is_current = False
+        elif (owned := self._replicator.get(client)) is not None:
+            record = owned.record
+            home = self._homes.get(record.home) or self._homes.setdefault(record.home, _Home())
+            held = tuple([HeldAddress(address, _peer_of(record)) for address in record.virtual_addresses])
+            if home.held.get(client) != held:
+                home.held[client] = held
+                home.added += held
+                home.is_current = False
+
+    def _tell_home(self, name: GatewayName, home: _Home, now_ns: int) -> None:
+        is_long = len(home.told) > ADDRESSES_A_MESSAGE_MAX
+        if is_long and now_ns < home.told_ns + len(home.told) * _TOLD_AGAIN_NS:
+            for part in in_parts(home.added, ADDRESSES_A_MESSAGE_MAX):
+                self._outbox.send(name, HoldAddresses(held=part, first=False))
+            return
+        home.is_current = True
+        wanted = tuple(islice(chain.from_iterable(home.held.values()), ADDRESSES_OF_A_GATEWAY_MAX))
+        if is_long or wanted != home.told:
+            home.told, home.told_ns = wanted, now_ns
             for number, part in enumerate(in_parts(wanted, ADDRESSES_A_MESSAGE_MAX) if wanted else ((),)):
                 self._outbox.send(name, HoldAddresses(held=part, first=not number))
 
@@ -126,9 +160,5 @@ class AddressBook(Part):
 
 def _peer_of(record: ClientRecord) -> bytes:
     """Tells clients apart by their identities, which are nobody else's business."""
-    return _digest_of(record.state.ike_sa.remote_identity, record.state.ike_sa.remote_eap_identity)
-
-
-@lru_cache(maxsize=_PEERS_MAX)
-def _digest_of(*identities: Identity | None) -> bytes:
-    return hash_of_identities(*identities).digest()
+    ike_sa = record.state.ike_sa
+    return hash_of_identities(ike_sa.remote_identity, ike_sa.remote_eap_identity).digest()

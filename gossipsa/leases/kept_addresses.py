@@ -52,6 +52,6 @@ class KeptAddresses:
             self._came_ns = self._came_ns or now_ns
         if self._told is None and now_ns < min(self._came_ns + HEARING_NS, self._first_ns + _HEARING_MAX_NS):
             return
-        if held != self._told or now_ns - self._told_ns >= _REPEAT_NS:
+        if (held is not self._told and held != self._told) or now_ns - self._told_ns >= _REPEAT_NS:
             self._told, self._told_ns = held, now_ns
             self._outbox.do(KeepAddresses(addresses=tuple(held)))

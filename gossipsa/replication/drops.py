@@ -19,6 +19,9 @@ _HAND_OVER_NS = 1_000_000_000
 """Within this time a new owner has copies of its own, or is found dead."""
 _LEFT_NS = 10_000_000_000
 """Within this time somebody takes a client that was released, and says so."""
+_FEW = 32
+_GATHER_NS = 100_000_000
+"""Of more than a few, not each one that comes or is acknowledged has all the others told again."""
 _NOBODY: Mapping[ClientId, int] = {}
 
 
@@ -34,6 +37,7 @@ class Drops:
         self._versions: dict[GatewayName, dict[ClientId, RecordVersion]] = {}
         self._due_ns: int | None = None
         """None for at once, if there is anything."""
+        self._told_ns = 0
         self._absent: frozenset[GatewayName] = frozenset()
         """Those that could not be told last time."""
         self._successors: dict[ClientId, tuple[GatewayName, int]] = {}
@@ -44,7 +48,7 @@ class Drops:
         versions = self._versions.setdefault(gateway, {})
         if len(versions) < DROPS_MAX:
             versions[version.client] = version
-        self._due_ns = None
+        self._tell_soon(len(versions))
 
     def cancel(self, gateway: GatewayName, client: ClientId) -> None:
         """A gateway keeps a client's record again, or has dropped it."""
@@ -62,7 +66,8 @@ class Drops:
                 self.cancel(gateway, version.client)
         if gateway in self._versions:
             # There are more.
-            self._due_ns = None
+            is_full = len(versions) == CLIENTS_A_MESSAGE_MAX
+            self._tell_soon(0 if is_full else len(self._versions[gateway]))
 
     def clients_at(self, gateway: GatewayName) -> tuple[ClientId, ...]:
         """Whose records a gateway is yet to drop."""
@@ -105,7 +110,7 @@ class Drops:
         # Whoever is back is told at once: it would take over what others take over too.
         if self._due_ns is not None and now_ns < self._due_ns and self._absent.isdisjoint(live):
             return []
-        self._due_ns = now_ns + self._repeat_ns
+        self._due_ns, self._told_ns = now_ns + self._repeat_ns, now_ns
         self._absent = frozenset(name for name in self._versions if name not in live)
         due: list[tuple[GatewayName, DropRecords | ReleaseRecords]] = []
         for name, waiting in tuple(self._versions.items()):
@@ -135,6 +140,12 @@ class Drops:
 
     def next_deadline_ns(self) -> int | None:
         return self._due_ns
+
+    def _tell_soon(self, waiting: int) -> None:
+        if waiting <= _FEW:
+            self._due_ns = None
+        elif self._due_ns is not None:
+            self._due_ns = min(self._due_ns, self._told_ns + _GATHER_NS)
 
     def _is_ripe(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
         """False for a drop that waits for the new owner."""

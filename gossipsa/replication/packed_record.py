@@ -12,7 +12,7 @@ from collections import OrderedDict
 import msgspec
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress, Secret
-from gossipsa.ipsec.security_association import IkeSa, SaCounters
+from gossipsa.ipsec.security_association import ChildSa, IkeSa, SaCounters
 from gossipsa.replication.interning import Interned
 from gossipsa.replication.record import (
     ClientRecord,
@@ -53,8 +53,17 @@ class Outline(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """True if both have the same CHILD_SAs."""
         return self.state.children == other.state.children
 
+    def networks(self) -> set[bytes]:
+        """What lies behind the client, by its CHILD_SAs; encoded. A rekey leaves it as it is."""
+        return {
+            bytes(fields[_REMOTE_SELECTORS]) for fields in _FIELDS_OF_CHILDREN(bytes(self.state.children))
+        }
+
 
 _OUTLINE = Decoder[Outline](Outline).decode
+_Fields = tuple[tuple[msgspec.Raw, ...], ...]
+_FIELDS_OF_CHILDREN = Decoder[_Fields](_Fields).decode
+_REMOTE_SELECTORS = ChildSa.__struct_fields__.index("remote_selectors")
 _DECODE = Decoder[ClientRecord](ClientRecord).decode
 _DECODE_COUNTERS = Decoder[tuple[SaCounters, ...]](tuple[SaCounters, ...]).decode
 

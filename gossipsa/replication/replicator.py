@@ -91,6 +91,7 @@ class Replicator:
         self._together: Mapping[IpAddress, tuple[Holder, ...]] = {}
         """Who would take a service address over, by address."""
         self._away: dict[ClientId, None] = {}
+        self._away_news: list[tuple[ClientId, bool]] = []
         self._guests: dict[ClientId, Holder] = {}
         self._in_shard: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
         self._placed_in: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
@@ -150,6 +151,11 @@ class Replicator:
     def away(self) -> Iterator[ClientRecord]:
         """Owned clients that connected to another gateway."""
         return (self._owned[client].record for client in self._away)
+
+    def take_away_news(self) -> list[tuple[ClientId, bool]]:
+        """Which of those came or changed (True), or went (False), since the last call."""
+        news, self._away_news = self._away_news, []
+        return news
 
     def copies(self) -> dict[int, int]:
         """How many clients have so many acknowledged copies that can be used; more than are wanted count as
@@ -235,6 +241,7 @@ class Replicator:
         self._placed_in[placed_in][record.client] = None
         if record.home not in ("", self._me.gateway):
             self._away[record.client] = None
+            self._away_news.append((record.client, True))
         for holder in replicas:
             owned.copies[holder] = Copy(has_lanes=holder in record.replicas)
             self._drops.cancel(holder.gateway, record.client)
@@ -262,6 +269,8 @@ class Replicator:
             self._amend(owned, msgspec.structs.replace(owned.record, state=state))
             return owned
         self.index.replace(client, owned.record.state, state)
+        if client in self._away:
+            self._away_news.append((client, True))
         placed_in = self._place_of_peer(client, state, owned.placed_in)
         before = set(key_ids(owned.record))
         creator = Holder(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
@@ -344,7 +353,9 @@ class Replicator:
         self.immovable.forget(client)
         self._refusals.forget(client)
         self._touched.pop(client, None)
-        self._away.pop(client, None)
+        if client in self._away:
+            del self._away[client]
+            self._away_news.append((client, False))
         self._stop_waiting(client)
         # Former holders may not have heard yet that we own it, and nobody else knows of them.
         holders = dict.fromkeys((*(holder.gateway for holder in owned.copies), *owned.former))
@@ -728,6 +739,8 @@ class Replicator:
         """Gives up copies that are where none belong, once there are enough others."""
         sequence = owned.record.sequence
         wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
+        if not owned.copies.keys() - wanted:
+            return
         others = [holder for holder in owned.copies if holder not in wanted]
         staying = [holder for holder in others if holder not in self._emptied]
         kept = staying[: max(0, self._settings.replicas - len(wanted))]

@@ -182,16 +182,20 @@ class RecordStore:
             return None
         packed.activity, packed.demands, packed.obstacle = kept.activity, kept.demands, kept.obstacle
         after = packed.outline()
-        has_same_ike_sas = after.has_ike_sas_of(before)
+        has_same_ike_sas, has_same_children = after.has_ike_sas_of(before), after.has_children_of(before)
         if (
             not has_same_ike_sas
-            or not after.has_children_of(before)
+            or not has_same_children
             or (kept.message_id_initiator, kept.message_id_responder)
             != (packed.message_id_initiator, packed.message_id_responder)
             or kept.received < packed.received
         ):
             self._note_activity(packed)
-        is_found_alike = has_same_ike_sas and after.has_children_of(before) and kept.owner == packed.owner
+        is_found_alike = (
+            has_same_ike_sas
+            and kept.owner == packed.owner
+            and (has_same_children or after.networks() == before.networks())
+        )
         known = None if is_found_alike else self._lately_read.unpack(record.client, kept)
         if known is None or (known.owner == record.owner and _index(known) == _index(record)):
             self._parts[packed.owner] += packed.parts - kept.parts

@@ -1,6 +1,6 @@
 """Events on their way to their reader: the latest of each client.
 
-A slow reader costs no memory, and sees no stale state.
+A slow reader costs no memory, and sees no stale state beyond the one batch that lies ready for it.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from itertools import count
 
 import trio
 
+from gossipsa.daemon.batches import AT_ONCE_MAX
 from gossipsa.daemon.ike_daemon import ClientChanged, ClientDeleted, IkeDaemonEvent, MeansChanged
 from gossipsa.identifiers import ClientId
 
@@ -17,7 +18,7 @@ class EventOutbox:
     """A queue with at most one event a client. Events about charon's life keep their place and are few."""
 
     def __init__(self) -> None:
-        self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](0)
+        self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](AT_ONCE_MAX)
         self._pending: dict[ClientId | int | type[MeansChanged], IkeDaemonEvent] = {}
         self._numbers = count()
         self._wake = trio.Event()
@@ -40,8 +41,11 @@ class EventOutbox:
         """Hand events over until cancelled."""
         while True:
             while self._pending:
-                key = next(iter(self._pending))
                 # Taken out first: what is put meanwhile is newer.
-                await self._send.send(self._pending.pop(key))
+                event = self._pending.pop(next(iter(self._pending)))
+                try:
+                    self._send.send_nowait(event)
+                except trio.WouldBlock:
+                    await self._send.send(event)
             self._wake = trio.Event()
             await self._wake.wait()

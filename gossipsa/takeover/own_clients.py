@@ -67,6 +67,11 @@ class OwnClients(Part):
             self._conflicts.hear(case, now_ns=now_ns)
         if case.installed.unusable and _has_replaced(case.installed.unusable, state):
             self._unblock(case)
+        if (
+            before.state.children == state.children
+            and before.virtual_addresses == case.record.virtual_addresses
+        ):
+            return
         known = {key.outbound_spi for key in before.keys}
         if any(key.outbound_spi not in known for key in case.record.keys):
             self._outbox.report("client-rekeyed", client=client)

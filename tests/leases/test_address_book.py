@@ -44,8 +44,8 @@ class Side:
         self.outbox, self.store, self.replicator = shared.outbox, shared.store, shared.replicator
         self.book = AddressBook(shared)
 
-    def told(self) -> list[HoldAddresses]:
-        self.book.tell(now_ns=0)
+    def told(self, *, now_ns: int = 0) -> list[HoldAddresses]:
+        self.book.tell(now_ns=now_ns)
         messages, self.outbox.messages = self.outbox.messages, []
         assert {to for to, _ in messages} <= {HOME.gateway}
         return [message for _, message in messages if isinstance(message, HoldAddresses)]
@@ -206,3 +206,27 @@ def test_long_lists_arrive_whole(count: int) -> None:
         home.book.hear(TAKER.gateway, message)
     home.book.check(record(2, owner=HOME, address=count - 1, peer=b"dave"))
     assert len(home.clashes()) == 1
+
+
+def test_long_list_is_not_told_whole_for_each_change_and_is_right_in_the_end() -> None:
+    home, taker = Side(HOME), Side(TAKER)
+    many = 2 * ADDRESSES_A_MESSAGE_MAX
+    records = [record(each, owner=TAKER, address=each, peer=b"%d" % each) for each in range(many + 1)]
+
+    def told(*, after_s: int) -> int:
+        messages = taker.told(now_ns=after_s * 1_000_000_000)
+        for message in messages:
+            home.book.hear(TAKER.gateway, message)
+        return sum(len(message.held) for message in messages)
+
+    for each in records[:many]:
+        taker.replicator.own(each)
+    assert told(after_s=0) == many
+    taker.replicator.own(records[many])
+    taker.replicator.disown(records[0].client)
+    assert told(after_s=1) == 1
+    assert home.book.held >= set(records[many].virtual_addresses)
+    assert told(after_s=2) == 0
+    assert told(after_s=60) == many
+    assert home.book.held == {each.virtual_addresses[0] for each in records[1:]}
+    assert told(after_s=120) == 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 import trio
 import trio.testing
 
+from gossipsa.daemon.batches import batches
 from gossipsa.daemon.ike_daemon import (
     ClientChanged,
     ClientDeleted,
@@ -67,3 +68,20 @@ async def test_events_put_later_are_delivered_too() -> None:
             outbox.put(changed(A, number))
             assert await outbox.receive.receive() == changed(A, number)
         nursery.cancel_scope.cancel()
+
+
+async def test_many_events_reach_their_reader_in_batches() -> None:
+    outbox = EventOutbox()
+    events = [changed(ClientId(bytes([number]) * 16), 1) for number in range(200)]
+    for event in events:
+        outbox.put(event)
+    received = []
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(outbox.pump)
+        async for batch in batches(outbox.receive):
+            received.append(batch)
+            if batch[-1] is events[-1]:
+                break
+        nursery.cancel_scope.cancel()
+    assert [event for batch in received for event in batch] == events
+    assert len(received) <= 8

@@ -44,6 +44,7 @@ from gossipsa.core.inputs import (
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.collector import freeze_survivors
 from gossipsa.daemon.counts import Counts
+from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
@@ -183,10 +184,11 @@ class BenchedGateway:
     async def _timed(self, count: int, make: Callable[[int], Input]) -> float:
         """Seconds until all copies of all changes are acknowledged."""
         begun_s = time.monotonic()
-        for index in range(count):
-            await self._loop.inputs.send(make(index))
-            if index % _AT_ONCE == _AT_ONCE - 1:
-                await _until(lambda: self.core.short_of_copies <= _SHORT_MAX)
+        for start in range(0, count, _AT_ONCE):
+            # As the daemon passes on what a busy IKE daemon tells.
+            for gathered in gather([make(index) for index in range(start, min(start + _AT_ONCE, count))]):
+                await self._loop.inputs.send(gathered)
+            await _until(lambda: self._loop.waiting() <= _AT_ONCE and self.core.short_of_copies <= _SHORT_MAX)
         await _until(lambda: not self._loop.waiting() and not self.core.short_of_copies)
         return time.monotonic() - begun_s
 

@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 import trio
 
+from examples.demo.analysis import FailureKind
 from examples.demo.client_states import invent_client
 from examples.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
 from examples.demo.happenings import EventFiles
@@ -35,7 +36,7 @@ _OWN_PACKETS_A_SECOND = 10
 _START_TIMEOUT_S = 60.0
 _COPIES_TIMEOUT_S = 120.0
 _TAKEOVER_TIMEOUT_S = 60.0
-_DRAIN_A_CLIENT_S = 0.01
+_DRAIN_A_CLIENT_S = 0.03
 _ASKED_EVERY_S = 0.5
 _BEFORE_S = 4.0
 _AFTER_S = 4.0
@@ -43,6 +44,8 @@ _TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
 
 
 _FLOOR_CLIENTS = 2_000
+_OF_A_DEATH = (FailureKind.SERVED_AFTER_KILL.value, FailureKind.UNINVITED.value)
+"""A gateway that is drained serves a client until it hears that the target does (rule R9)."""
 
 SIZES = (100, 1_000, 10_000)
 TAKERS = (1, 2, 4)
@@ -228,7 +231,9 @@ async def _kill(
         answered_s=(saw.answered_ns[-1] - verdict_ns) / 1e9 if saw.answered_ns else 0,
         served_s=(saw.served_ns[-1] - verdict_ns) / 1e9 if saw.served_ns else 0,
         lost=clients - min(len(saw.answered_ns), len(saw.served_ns)),
-        failures=saw.failures,
+        failures={
+            kind: count for kind, count in saw.failures.items() if not (is_drain and kind in _OF_A_DEATH)
+        },
         cpu_ms_a_client=(busy_s - idle_s) * 1e3 / clients,
         floor_ms_a_client=measure_floor(_FLOOR_CLIENTS),
         silence_before_s=before.longest_silences_ns[-1] / 1e9,
