@@ -89,7 +89,8 @@ class GossipsaNode:
         descriptor = self._ha_socket.fileno()
         # bash and not sh: dash knows no descriptors of two digits. LISTEN_PID has to be the daemon's own.
         pass_socket = f'exec 3<&{descriptor} {descriptor}<&-; LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"'
-        daemon = [sys.executable, "-m", "cProfile", "-o", str(self.profile), "-m", "gossipsa", *words]
+        profiler = ["-m", "tests.lab.profiled_gossipsa", "-o", str(self.profile)]
+        daemon = [sys.executable, *profiler, "-m", "gossipsa", *words]
         self._process = subprocess.Popen(
             ["ip", "netns", "exec", self.gateway.name, "bash", "-c", pass_socket, "bash", *daemon],
             env=self._environment,
@@ -173,6 +174,10 @@ class GossipsaNode:
         """Count the clients of other gateways of which it holds a copy."""
         status = self.status()
         return 0 if status is None else sum(client["role"] == "replica" for client in status["clients"])
+
+    def count_logged(self, event: str) -> int:
+        """Count the lines of an event, at next to no cost to the processor that the daemons need."""
+        return self.log.read_bytes().count(f'"event":"{event}"'.encode())
 
     def reports(self) -> list[Report]:
         """Return what it logged so far, all its starts together."""

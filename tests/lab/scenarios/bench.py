@@ -9,10 +9,12 @@ from tests.lab.capture import Capture
 from tests.lab.client_kind import Authentication, ClientKind
 from tests.lab.laboratory import Laboratory
 from tests.lab.takeover_report import add_to_timeline, moves, new_connections, summary
+from tests.lab.waiting import wait_until
 
 _PINGS_A_SECOND = 400
 """Of all clients together: ten times as many would be all that one emulated CPU can do."""
 _SETTLE_S = 3.0
+_LOOK_S = 0.2
 _TIMEOUT_S = 120.0
 
 
@@ -49,9 +51,16 @@ def _connect_and_move(
         time.sleep(_SETTLE_S)
         cpu_before_s = lab.cpu_seconds()
         fault_ns = lab.power_cut("a")
+        # To ask the clients meanwhile would take the one processor away from what is measured.
+        wait_until(
+            lambda: sum(node.count_logged("client-activated") for node in lab.nodes.values()) >= clients,
+            timeout_s=_TIMEOUT_S,
+            what="the takers to serve all clients",
+            interval_s=_LOOK_S,
+        )
+        cpu_moving_s = _used_since(cpu_before_s, lab)
         moved = lab.wait_until_moved(before, away_from="a", timeout_s=_TIMEOUT_S)
         lab.wait_until_receiving(list(before), timeout_s=_TIMEOUT_S)
-        cpu_moving_s = _used_since(cpu_before_s, lab)
         time.sleep(_SETTLE_S)
         end_ns = time.time_ns()
         serving = lab.gateways_serving()
