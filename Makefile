@@ -7,7 +7,7 @@ STAMP := $(VENV)/.installed
 # Processes and kernels run in real time, and the machine may be busy: what fails is run once more, one by one.
 in_real_time = $(BIN)/pytest $(1) || $(BIN)/pytest $(1) -n 0 --last-failed --last-failed-no-failures none
 
-.PHONY: demo playground test lab browser bench deb lint sim campaign fuzz model clean
+.PHONY: demo playground test lab endurance browser bench deb lint sim campaign fuzz model clean
 
 demo: $(STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
@@ -25,6 +25,11 @@ test: $(STAMP)
 # On Debian 12 and Debian 13: two kernels side by side. GOSSIPSA_LAB_SYSTEMS=debian13 chooses one.
 lab: $(STAMP)
 	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab
+
+# Ten minutes of faults on this machine's own system. It computes little, and so it can run beside `make test`.
+endurance: $(STAMP)
+	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=$$($(BIN)/python -c 'from tests.lab import systems; print(systems.own().name)') \
+		$(BIN)/pytest -m lab -p no:cacheprovider tests/lab/test_endurance.py
 
 # The live page in a real Chromium: needs Debian's package chromium-driver.
 browser: $(STAMP)

@@ -9,6 +9,7 @@ import argparse
 import os
 import sys
 from collections.abc import Iterator, Sequence
+from functools import partial
 from importlib import import_module
 
 from gossipsa.cli.command import Command
@@ -23,6 +24,7 @@ EXIT_INTERRUPTED = 130
 """As of a program that SIGINT ends."""
 EXIT_UNREAD = 141
 """As of a program that SIGPIPE ends."""
+_COLUMNS = 80
 
 
 COMMANDS = (
@@ -98,19 +100,38 @@ def build_parser(*, loaded: frozenset[str] | None = None) -> argparse.ArgumentPa
     Args:
         loaded: commands whose arguments are wanted; None for all.
     """
+    formatter = partial(argparse.HelpFormatter, width=_columns() - 2)
     parser = argparse.ArgumentParser(
-        prog="gossipsa", description="Distributed failover for IPsec gateways.", allow_abbrev=False
+        prog="gossipsa",
+        description="Distributed failover for IPsec gateways.",
+        allow_abbrev=False,
+        formatter_class=formatter,
     )
     parser.add_argument("--version", action=_PrintVersion, nargs=0, help="print the release, and exit")
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     for command in COMMANDS:
         added = commands.add_parser(
-            command.name, help=command.text, description=command.text, allow_abbrev=False
+            command.name,
+            help=command.text,
+            description=command.text,
+            allow_abbrev=False,
+            formatter_class=formatter,
         )
         if loaded is None or command.name in loaded:
             module, function = command.place.split(":")
             getattr(import_module(f"gossipsa.cli.{module}"), function)(added)
     return parser
+
+
+def _columns() -> int:
+    """As argparse would find out by `shutil`, which loads three compressors."""
+    given = os.environ.get("COLUMNS", "")
+    if given.isdecimal() and int(given):
+        return int(given)
+    try:
+        return os.get_terminal_size().columns or _COLUMNS
+    except OSError:
+        return _COLUMNS
 
 
 class _PrintVersion(argparse.Action):

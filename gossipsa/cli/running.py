@@ -24,6 +24,8 @@ def add_run(parser: argparse.ArgumentParser) -> None:
 
 
 def _run(options: argparse.Namespace) -> None:
+    # The parser of the command line.
+    gc.collect()
     # What is imported stays: its little garbage is found while it is young, and the rest not looked at again.
     thresholds = gc.get_threshold()
     gc.set_threshold(10_000, 1_000_000)

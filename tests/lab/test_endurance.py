@@ -16,6 +16,5 @@ def test_ten_minutes_of_faults(run_scenario: RunScenario) -> None:
     for each in rounds:
         assert each["silence_s"] < _SILENCE_S, each
         assert each["new_connections"] == each["repeated_sequence_numbers"] == 0, each
-    first, last = rounds[:5], rounds[5:]
     for measure, growth in (("resident_kb", 1.1), ("descriptors", 1.2), ("log_bytes", 2.0)):
-        assert max(each[measure] for each in last) <= growth * max(each[measure] for each in first), measure
+        assert findings["later"][measure] <= growth * findings["at_first"][measure], measure

@@ -19,6 +19,8 @@ _PING_INTERVAL_MS = 500
 _BEFORE_S = 2.0
 _WITHOUT_POWER_S = 15.0
 _RESTART_S = 2.0
+_FIRST_ROUNDS = 10
+_WEARING = ("resident_kb", "descriptors", "log_bytes", "new_connections", "repeated_sequence_numbers")
 
 
 def endurance(results: Path) -> dict[str, Any]:
@@ -78,7 +80,18 @@ def _endure(results: Path, *, rounds: int) -> dict[str, Any]:
         for minute, (what, fault) in zip(range(rounds), itertools.cycle(_FAULTS)):
             found.append({"minute": minute, "fault": what, **_round(lab, fault)})
             print(*found[-1].values(), sep="\t", flush=True)
-        return {"rounds": found, "clients_at_end": len(lab.client_statuses())}
+        first = min(_FIRST_ROUNDS, rounds // 2)
+        findings = {"at_first": _worst(found[:first]), "later": _worst(found[first:])}
+        print(*(f"{when}: {worst}" for when, worst in findings.items()), sep="\n")
+        return {**findings, "rounds": found, "clients_at_end": len(lab.client_statuses())}
+
+
+def _worst(rounds: list[dict[str, Any]]) -> dict[str, float]:
+    """The most of everything that may wear out; silences by fault."""
+    worst = {measure: max(each[measure] for each in rounds) for measure in _WEARING}
+    for what in dict(_FAULTS):
+        worst[f"silence_s, {what}"] = max(each["silence_s"] for each in rounds if each["fault"] == what)
+    return worst
 
 
 def _round(lab: Laboratory, fault: Callable[[Laboratory, str], None]) -> dict[str, Any]:
