@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import ctypes
 import gc
+import linecache
 import os
 import sys
 
@@ -46,6 +47,9 @@ def _run(options: argparse.Namespace) -> None:
 
 def _give_back_free_memory() -> None:
     """What importing has left, where the C library can do that: once memory is locked, it stays."""
+    # Listings of directories, and the source of what `attrs` has generated.
+    sys.path_importer_cache.clear()
+    linecache.clearcache()
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if trim is not None:
         trim(0)
