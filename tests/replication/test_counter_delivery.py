@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.replication.counter_delivery import TOLD_AT_ONCE
 from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, UpdateCounters
 from tests.client_states import make_client_state
 from tests.replication.test_replicator import SECOND, SETTINGS, B, C, Mesh, client_id, everywhere
@@ -103,3 +104,14 @@ def test_numbers_of_clients_that_went_away_are_not_sent_again() -> None:
     mesh.owner.disown(client_id(0))
     mesh.now_ns += SECOND
     assert updates(mesh) == []
+
+
+def test_numbers_of_very_many_go_in_several_runs_and_wait_for_no_acknowledgement() -> None:
+    clients = 2 * TOLD_AT_ONCE + 1
+    mesh = a_mesh_with(clients=clients)
+    for number in range(clients):
+        count(mesh, number, received=1)
+    for told, goes_on in ((TOLD_AT_ONCE, True), (TOLD_AT_ONCE, True), (1, False)):
+        # To each of two replicas.
+        assert sum(len(message.updates) for message in updates(mesh)) == 2 * told
+        assert (mesh.owner.next_deadline_ns() <= mesh.now_ns) == goes_on

@@ -7,6 +7,7 @@ from gossipsa.replication.drops import Drops
 from gossipsa.replication.messages import DropRecords, RecordVersion
 
 HOLDER = GatewayName("holder")
+_SECOND_NS = 1_000_000_000
 
 
 def version(sequence: int) -> RecordVersion:
@@ -31,3 +32,17 @@ def test_gateway_that_is_back_is_told_at_once() -> None:
     assert drops.take_due(set(), now_ns=0) == []
     assert drops.take_due({HOLDER}, now_ns=1) == [(HOLDER, DropRecords(versions=(version(3),)))]
     assert drops.take_due({HOLDER}, now_ns=2) == []
+
+
+def test_drops_that_come_one_by_one_are_not_all_told_again_for_each() -> None:
+    """Found by draining a gateway: with a second between word and answer, each was told hundreds of times."""
+    drops = Drops(repeat_ns=10 * _SECOND_NS)
+    many, told = 200, []
+    for number in range(many):
+        client = ClientId(number.to_bytes(16, "big"))
+        drops.add(HOLDER, RecordVersion(client=client, epoch=version(1).epoch, sequence=1))
+        told += drops.take_due({HOLDER}, now_ns=number * _SECOND_NS // many)
+    assert len(told) < many / 4
+    assert drops.next_deadline_ns() < 1.2 * _SECOND_NS
+    ((_, last),) = drops.take_due({HOLDER}, now_ns=drops.next_deadline_ns())
+    assert len(last.versions) == many

@@ -137,3 +137,17 @@ def test_client_of_which_no_child_sa_is_known_yet_is_found_by_its_ike_sa(replica
     replicator.create(client(1), msgspec.structs.replace(state, children=()))
     replicator.create(client(2), make_state(2, identity="other"))
     assert replicator.index.of_peer(state) == (client(1),)
+
+
+@pytest.mark.parametrize("network", ["10.50.1", "10.50.2"])
+def test_copy_with_another_child_sa_is_found_by_what_lies_behind_that(
+    replicator: Replicator, network: str
+) -> None:
+    store = RecordStore(LaneLedger())
+    first = make_state(1)
+    store.put(RecordCopy(record=replicator.create(client(1), first).record))
+    rekeyed = msgspec.structs.replace(first, children=make_state(2, network=network).children)
+    store.put(RecordCopy(record=replicator.change(client(1), rekeyed).record))
+    for number, behind in enumerate(("10.50.1", "10.50.2"), start=3):
+        other = replicator.create(client(number), make_state(number, network=behind)).record
+        assert len(store.predecessors(other)) == (behind == network)

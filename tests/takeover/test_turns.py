@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from random import Random
+from unittest.mock import patch
+
+from hypothesis import given
+from hypothesis import strategies as st
 
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.record import ClientRecord
+from gossipsa.takeover import turns
 from gossipsa.takeover.turns import Turns, Unbegun
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
@@ -30,6 +35,7 @@ class Replica:
 
     def __init__(self, clients: int) -> None:
         shared = make_shared(ME, peers=NearerLives())
+        self.store = shared.store
         self.turns = Turns(shared)
         self.clients = [ClientId(number.to_bytes(16, "big")) for number in range(clients)]
         for number, client in enumerate(self.clients):
@@ -78,3 +84,26 @@ def test_whoever_takes_very_many_keeps_them_though_its_claims_come_seconds_apart
         replica.turns.claimed(OWNER.gateway, by=NEARER.gateway, now_ns=0)
     assert few.turns.nearer_at_work_until_ns(OWNER.gateway, (NEARER, ME)) < SECOND
     assert 2 * SECOND < many.turns.nearer_at_work_until_ns(OWNER.gateway, (NEARER, ME)) < 5 * SECOND
+
+
+@given(at_once=st.integers(1, 12), gone=st.sets(st.integers(0, 19)), anew_after=st.integers(0, 30))
+def test_clients_that_are_put_in_order_some_at_a_time_come_as_if_it_was_done_at_once(
+    at_once: int, gone: set[int], anew_after: int
+) -> None:
+    replica = Replica(20)
+    taken = []
+    with patch.object(turns, "_ORDERED_AT_ONCE", at_once):
+        for step in range(200):
+            if step == 1:
+                for number in gone:
+                    replica.store.drop(replica.clients[number], Epoch(1, OWNER.boot))
+            if step == anew_after:
+                replica.unbegun.order_anew()
+            assert bool(replica.unbegun) == (replica.unbegun.next_due_ns() is not None)
+            taken += replica.unbegun.take(min(step, 3), now_ns=step * SECOND // 50)
+    left = [number for number in reversed(range(20)) if number not in gone]
+    numbers = list(map(replica.clients.index, taken))
+    assert sorted(numbers, reverse=True) == left
+    for whose in (0, 1):
+        assert [each for each in numbers if each % 2 == whose] == [each for each in left if each % 2 == whose]
+    assert not replica.unbegun
