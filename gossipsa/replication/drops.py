@@ -21,7 +21,7 @@ _LEFT_NS = 10_000_000_000
 """Within this time somebody takes a client that was released, and says so."""
 _FEW = 32
 _GATHER_NS = 100_000_000
-"""Of more than a few, not each one that comes or is acknowledged has all the others told again."""
+"""Among more than a few, one that comes is told alone: all are looked at again after so long."""
 _NOBODY: Mapping[ClientId, int] = {}
 
 
@@ -38,6 +38,9 @@ class Drops:
         self._due_ns: int | None = None
         """None for at once, if there is anything."""
         self._told_ns = 0
+        """When all were last looked at."""
+        self._fresh: dict[GatewayName, dict[ClientId, None]] = {}
+        """Those that came since."""
         self._absent: frozenset[GatewayName] = frozenset()
         """Those that could not be told last time."""
         self._successors: dict[ClientId, tuple[GatewayName, int]] = {}
@@ -48,6 +51,7 @@ class Drops:
         versions = self._versions.setdefault(gateway, {})
         if len(versions) < DROPS_MAX:
             versions[version.client] = version
+            self._fresh.setdefault(gateway, {})[version.client] = None
         self._tell_soon(len(versions))
 
     def cancel(self, gateway: GatewayName, client: ClientId) -> None:
@@ -106,37 +110,47 @@ class Drops:
         """
         if not self._versions:
             self._due_ns = None
+            self._fresh.clear()
             return []
+        fresh, self._fresh = self._fresh, {}
         # Whoever is back is told at once: it would take over what others take over too.
-        if self._due_ns is not None and now_ns < self._due_ns and self._absent.isdisjoint(live):
-            return []
-        self._due_ns, self._told_ns = now_ns + self._repeat_ns, now_ns
-        self._absent = frozenset(name for name in self._versions if name not in live)
+        looks_at_all = self._due_ns is None or now_ns >= self._due_ns or not self._absent.isdisjoint(live)
+        if looks_at_all:
+            self._due_ns, self._told_ns = now_ns + self._repeat_ns, now_ns
+            self._absent = frozenset(name for name in self._versions if name not in live)
         due: list[tuple[GatewayName, DropRecords | ReleaseRecords]] = []
-        for name, waiting in tuple(self._versions.items()):
-            if name in live:
-                unclaimed = (
-                    version
-                    for version in waiting.values()
-                    if now_ns - released.get(version.client, now_ns) >= _LEFT_NS
-                )
-                left = tuple(islice(unclaimed, CLIENTS_A_MESSAGE_MAX))
-                if left:
-                    # Whoever had a newer one has not come for them.
-                    due.append((name, ReleaseRecords(versions=left)))
-                    for version in left:
-                        self.cancel(name, version.client)
-                ripe = (
-                    version
-                    for version in waiting.values()
-                    if version.client not in lacking
-                    and version.client not in released
-                    and self._is_ripe(version.client, live, now_ns)
-                )
-                versions = tuple(islice(ripe, CLIENTS_A_MESSAGE_MAX))
-                if versions:
-                    due.append((name, DropRecords(versions=versions)))
+        for name in tuple(self._versions if looks_at_all else fresh):
+            waiting = self._versions.get(name)
+            if waiting is None or name not in live:
+                continue
+            if looks_at_all and (left := self._take_unclaimed(name, released, now_ns)):
+                due.append((name, ReleaseRecords(versions=left)))
+            ripe = (
+                waiting[client]
+                for client in (waiting if looks_at_all else fresh[name])
+                if client in waiting
+                and client not in lacking
+                and client not in released
+                and self._is_ripe(client, live, now_ns)
+            )
+            versions = tuple(islice(ripe, CLIENTS_A_MESSAGE_MAX))
+            if versions:
+                due.append((name, DropRecords(versions=versions)))
         return due
+
+    def _take_unclaimed(
+        self, gateway: GatewayName, released: Mapping[ClientId, int], now_ns: int
+    ) -> tuple[RecordVersion, ...]:
+        """Released clients for which whoever had a newer copy has not come."""
+        unclaimed = (
+            version
+            for version in (self._versions[gateway].values() if released else ())
+            if now_ns - released.get(version.client, now_ns) >= _LEFT_NS
+        )
+        left = tuple(islice(unclaimed, CLIENTS_A_MESSAGE_MAX))
+        for version in left:
+            self.cancel(gateway, version.client)
+        return left
 
     def next_deadline_ns(self) -> int | None:
         return self._due_ns

@@ -24,6 +24,7 @@ REMEMBERED_MAX = 65_536
 """Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
 _DUE_AT_ONCE = 64
 """Then whatever else a gateway has to do has its turn."""
+_COUNTED = IN_TAKEOVER | IN_MOVE
 
 Action = Callable[[Case, int], None]
 """Takes a case, and the time in nanoseconds."""
@@ -98,8 +99,6 @@ class Cases:
         self._remembered: dict[ClientId, None] = {}
         self._takeovers: dict[ClientId, Case] = {}
         self._moves: dict[ClientId, Case] = {}
-        self._members = dict.fromkeys(IN_TAKEOVER, self._takeovers) | dict.fromkeys(IN_MOVE, self._moves)
-        """To which of those two a state belongs."""
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
         self.counts = dict.fromkeys(State, 0)
         """How many are in each state of a takeover or a move."""
@@ -241,14 +240,18 @@ class Cases:
             left(case)
         case.state, case.cause = after, event
         self._changed[case.client] = case
-        left_members, members = self._members.get(before), self._members.get(after)
-        if left_members is not None:
+        if before in _COUNTED:
             self.counts[before] -= 1
-            if left_members is not members:
-                del left_members[case.client]
-        if members is not None:
+        if after in _COUNTED:
             self.counts[after] += 1
-            members[case.client] = case
+        if after in IN_TAKEOVER:
+            self._takeovers[case.client] = case
+        else:
+            self._takeovers.pop(case.client, None)
+        if after in IN_MOVE:
+            self._moves[case.client] = case
+        else:
+            self._moves.pop(case.client, None)
         if case.in_takeover is not None and after not in IN_TAKEOVER:
             self.listen(case)
         return True

@@ -34,15 +34,14 @@ def test_gateway_that_is_back_is_told_at_once() -> None:
     assert drops.take_due({HOLDER}, now_ns=2) == []
 
 
-def test_drops_that_come_one_by_one_are_not_all_told_again_for_each() -> None:
+def test_drops_that_come_one_by_one_are_told_at_once_and_not_all_again_for_each() -> None:
     """Found by draining a gateway: with a second between word and answer, each was told hundreds of times."""
     drops = Drops(repeat_ns=10 * _SECOND_NS)
-    many, told = 200, []
+    many, told = 200, 0
     for number in range(many):
-        client = ClientId(number.to_bytes(16, "big"))
-        drops.add(HOLDER, RecordVersion(client=client, epoch=version(1).epoch, sequence=1))
-        told += drops.take_due({HOLDER}, now_ns=number * _SECOND_NS // many)
-    assert len(told) < many / 4
-    assert drops.next_deadline_ns() < 1.2 * _SECOND_NS
-    ((_, last),) = drops.take_due({HOLDER}, now_ns=drops.next_deadline_ns())
-    assert len(last.versions) == many
+        new = RecordVersion(client=ClientId(number.to_bytes(16, "big")), epoch=version(1).epoch, sequence=1)
+        drops.add(HOLDER, new)
+        ((_, message),) = drops.take_due({HOLDER}, now_ns=number * _SECOND_NS // many)
+        assert new in message.versions
+        told += len(message.versions)
+    assert told < 10 * many

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from random import Random
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from gossipsa.identifiers import GatewayName
@@ -202,6 +202,7 @@ def test_a_counter_cannot_stand_for_one_of_the_other_channel(said: Channel) -> N
 
 
 @given(seed=st.integers(min_value=0, max_value=1 << 32))
+@example(seed=4617)
 def test_they_find_each_other_again_whatever_got_lost_and_whoever_was_restarted(seed: int) -> None:
     random = Random(seed)
     releases = {name: random.choice((OLD, BOTH)) for name in (A, B)}
@@ -225,13 +226,20 @@ def test_they_find_each_other_again_whatever_got_lost_and_whoever_was_restarted(
             with contextlib.suppress(SealError):
                 under_way += pair[message.to].open(message.data, now_ns=now_ns)[1]
 
-    for step in range(50):
-        now_ns += SECOND // 10
-        heard = [
-            carry(pair, pair[name].seal(other, b"%d" % step, channel=Channel.DATAGRAM, now_ns=now_ns), now_ns)
-            for name, other in ((A, B), (B, A))
-        ]
-    assert heard == [[b"49"], [b"49"]]
+    # If all the few hellos for a better session were lost, that comes when the session is renewed.
+    for pause_ns in (0, 125 * SECOND):
+        now_ns += pause_ns
+        for step in range(50):
+            now_ns += SECOND // 10
+            heard = [
+                carry(
+                    pair,
+                    pair[name].seal(other, b"%d" % step, channel=Channel.DATAGRAM, now_ns=now_ns),
+                    now_ns,
+                )
+                for name, other in ((A, B), (B, A))
+            ]
+        assert heard == [[b"49"], [b"49"]]
     expected = 2 if releases == {A: BOTH, B: BOTH} else 1
     assert {pair[name].level(other) for name, other in ((A, B), (B, A)) if releases[name] == BOTH} <= {
         expected
