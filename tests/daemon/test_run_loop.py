@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+import pytest
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
@@ -122,7 +123,10 @@ async def test_waiting_inputs_go_in_order_and_in_few_runs(nursery: trio.Nursery)
     assert handled_before == [16, 32, 48, 64, 80]
 
 
-async def test_each_frame_has_a_run_of_its_own(nursery: trio.Nursery) -> None:
+@pytest.mark.parametrize(("frame_bytes", "runs_end_after"), [(30_000, [2, 3, 4, 6]), (100, [6])])
+async def test_each_long_frame_has_a_run_of_its_own(
+    nursery: trio.Nursery, frame_bytes: int, runs_end_after: list[int]
+) -> None:
     core = ScriptedCore()
     core.effects = (Report(event="seen"),)
     handled_before: list[int] = []
@@ -132,7 +136,7 @@ async def test_each_frame_has_a_run_of_its_own(nursery: trio.Nursery) -> None:
         return ()
 
     loop = RunLoop(core, unread=_unread(), carry_out=carry_out, clock_ns=lambda: 0)
-    frame = FrameReceived(data=b"64 records")
+    frame = FrameReceived(data=bytes(frame_bytes))
     inputs = [Started(), LeaveRequested(), frame, frame, LeaveRequested(), LeaveRequested()]
     for event in inputs:
         loop.inputs.send_nowait(event)
@@ -140,7 +144,7 @@ async def test_each_frame_has_a_run_of_its_own(nursery: trio.Nursery) -> None:
     await wait_all_tasks_blocked()
 
     assert [event for event, _ in core.fed] == inputs
-    assert handled_before == [2, 3, 4, 6]
+    assert handled_before == runs_end_after
 
 
 async def test_slow_core_lets_others_have_their_turn(nursery: trio.Nursery) -> None:
