@@ -17,7 +17,6 @@ from gossipsa.calls.redirect import Redirect
 from gossipsa.core.effects import ActivateClient
 from gossipsa.errors import CallerError
 from gossipsa.ikev2.header import Header
-from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.takeover.case import Behind, Case, IkeWindow
 from gossipsa.takeover.cases import Due
@@ -46,9 +45,14 @@ class UsedMessageIds(Part):
         if ike_sa.spis != redirect.spis:
             # The client has rekeyed since: the new IKE_SA counts from 0.
             return False
+        self._tell(case, redirect)
+        return True
+
+    def _tell(self, case: Case, redirect: Redirect) -> None:
+        message_id = redirect.end_message_id
         # Noted here too: an IKE daemon that is away now gets the client back by its record.
         state = case.record.state.with_message_ids(
-            initiator=message_id, responder=ike_sa.message_id_responder
+            initiator=message_id, responder=case.ike_sa.message_id_responder
         )
         self._replicator.change(case.client, state)
         self._note(case, redirect)
@@ -61,7 +65,6 @@ class UsedMessageIds(Part):
                 stays_blocked=bool(case.installed.unusable),
             )
         )
-        return True
 
     def reserve(self, case: Case) -> Redirect | None:
         """Has our IKE daemon leave out the message IDs that another gateway is to call the client with.
@@ -75,7 +78,7 @@ class UsedMessageIds(Part):
         left = earlier.message_ids_left() if earlier is not None else range(0)
         known = case.ike_sa.message_id_initiator
         first = left.start if left else known
-        redirect = self.stay_here(case.record, (first,), earlier)
+        redirect = self.stay_here(case, (first,), earlier)
         if redirect is not None:
             # What our IKE daemon has asked above those that are left, it asks anew above ours.
             redirect.lead_to(max(known + (known > left.stop), first + RESERVED))
@@ -107,15 +110,18 @@ class UsedMessageIds(Part):
         known = ike_sa.message_id_initiator
         if first is None or first.spis != ike_sa.spis or first.message_id >= known:
             return
-        end = known
         if known > first.message_id + RESERVED:
             # The last one may be a request of the IKE daemon's own, which must not hear the answer to one of
             # ours. If it is not, the next one of the IKE daemon goes unanswered, and it is made up for then.
-            end -= 1
             case.ike_window = IkeWindow(
                 ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=expected_when_found(case)
             )
-        self.fill(case, range(first.message_id, end), now_ns=now_ns)
+            self.fill(case, range(first.message_id, known - 1), now_ns=now_ns)
+        elif (redirect := self.stay_here(case, (first.message_id,), was_called=True)) is not None:
+            # First the IKE daemon gets the time to say that it has asked something above these.
+            redirect.lead_to(known)
+            case.behind = Behind(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
+            self.send(case, now_ns)
 
     def fill(self, case: Case, message_ids: range, *, is_first_known: bool = False, now_ns: int) -> None:
         """A client may wait for requests with these message IDs: it gets some of ours.
@@ -126,7 +132,7 @@ class UsedMessageIds(Part):
         if case.behind is not None and case.behind.redirect.spis == case.ike_sa.spis:
             case.behind.redirect.lead_to(message_ids.stop)
             return
-        redirect = self.stay_here(case.record, message_ids[:1], was_called=True)
+        redirect = self.stay_here(case, message_ids[:1], was_called=True)
         if redirect is not None:
             redirect.lead_to(message_ids.stop)
             if is_first_known:
@@ -136,7 +142,7 @@ class UsedMessageIds(Part):
     def leap(self, case: Case, *, now_ns: int) -> None:
         """A client may expect a later request than our IKE daemon asks: both go on above that."""
         known = case.ike_sa.message_id_initiator
-        redirect = self.resume(case) or self.stay_here(case.record, (known,), was_called=True)
+        redirect = self.resume(case) or self.stay_here(case, (known,), was_called=True)
         if redirect is not None:
             redirect.lead_to(known + LEFT_OUT_MAX)
             self.skip(case, redirect)
@@ -144,7 +150,7 @@ class UsedMessageIds(Part):
 
     def stay_here(
         self,
-        record: ClientRecord,
+        case: Case,
         message_ids: Sequence[int],
         earlier: Redirect | None = None,
         *,
@@ -156,9 +162,8 @@ class UsedMessageIds(Part):
             message_ids: which the client may expect, the likeliest first.
             was_called: another gateway may have it, and its address too.
         """
+        record = case.record
         local = record.state.ike_sa.local
-        # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
-        is_unknown = record.state.is_bare and record.found_ike_sa == record.state.ike_sa.spis
         try:
             return Redirect(
                 record.state,
@@ -170,7 +175,7 @@ class UsedMessageIds(Part):
                 is_at_local=True,
                 earlier=earlier,
                 paths=self._told_addresses.paths_from(local.address) if was_called else None,
-                lost_max=LEFT_OUT_MAX if is_unknown else 1,
+                lost_max=_lost_max(case, min(message_ids)),
             )
         except CallerError as error:
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
@@ -209,13 +214,18 @@ class UsedMessageIds(Part):
         behind = case.behind
         if behind is None:
             return
+        redirect, ike_sa = behind.redirect, case.ike_sa
+        if behind.is_untold and now_ns >= behind.told_ns:
+            behind.is_untold = False
+            if ike_sa.spis == redirect.spis and ike_sa.message_id_initiator <= redirect.end_message_id:
+                self._tell(case, redirect)
+                behind.told_ns = now_ns + _TELLING_NS
         if now_ns < behind.told_ns:
             self._deadlines.set(Due.UNTAKEN, case, behind.told_ns)
             return
-        redirect = behind.redirect
         redirect.remote = case.remote
         requests = redirect.requests_left()
-        if not requests or case.ike_sa.spis != redirect.spis:
+        if not requests or ike_sa.spis != redirect.spis:
             self.resume(case)
             self._replicator.note_untaken(case.client, None)
             return
@@ -234,6 +244,17 @@ class UsedMessageIds(Part):
         left = redirect.message_ids_left()
         first = SentRequest(spis=redirect.spis, message_id=left.start) if left else None
         self._replicator.note_untaken(case.client, first)
+
+
+def _lost_max(case: Case, message_id: int) -> int:
+    """So many requests before that one may never have reached the client."""
+    record, window = case.record, case.window
+    if record.state.is_bare and record.found_ike_sa == case.ike_sa.spis:
+        # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
+        return LEFT_OUT_MAX
+    if window is not None and window.left_out is not None:
+        return min(max(1, message_id - window.left_out), LEFT_OUT_MAX)
+    return 1
 
 
 def expected_when_found(case: Case) -> int | None:

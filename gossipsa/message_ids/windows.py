@@ -7,7 +7,8 @@ Each side takes the other one's requests in the order of their message IDs (RFC 
   up in the end. So whoever does not answer the first request after a restart is sent one of ours under the
   message ID of the lost one. A client that is found without its record may lack several: an earlier boot of
   ours had the IKE daemon leave them out. If it speaks to us and does not answer even then, it has taken
-  requests of another gateway that found it too: the IKE daemon goes on above those.
+  requests of another gateway that found it too: the IKE daemon goes on above those. And a record lacks the
+  last ones that were left out if that boot died before its replicas heard of them.
 - The client may repeat its last request. A gateway that has answered it, and told its replicas so, may die
   before the answer arrives. The taker's IKE daemon neither has that answer nor waits for the request, which
   would come until the client gives up: it has to take it once more.
@@ -29,7 +30,8 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSa
-from gossipsa.message_ids.used import LEFT_OUT_MAX, UsedMessageIds, expected_when_found
+from gossipsa.message_ids.used import LEFT_OUT_MAX, RESERVED, UsedMessageIds, expected_when_found
+from gossipsa.replication.sent_request import SentRequest
 from gossipsa.takeover.case import Case, IkeWindow
 from gossipsa.takeover.cases import Due
 from gossipsa.takeover.part import Part, Shared
@@ -76,6 +78,7 @@ class IkeWindows(Part):
         case.ike_window = IkeWindow(
             ike_sa=ike_sa.spis,
             first_asked=before.first_asked if before is not None and not is_found else None,
+            left_out=before.left_out if before is not None and not is_found else None,
             answered=ike_sa.message_id_initiator,
             expected=ike_sa.message_id_responder,
             is_found=is_found,
@@ -95,6 +98,8 @@ class IkeWindows(Part):
 
     def changed(self, case: Case, *, now_ns: int) -> None:
         """The IKE daemon tells of a client: perhaps that it has asked it something."""
+        if case.installed.found_asking is not None:
+            _doubt_left_out(case, case.installed.found_asking, now_ns)
         window = case.window
         if window is None:
             return
@@ -147,7 +152,7 @@ class IkeWindows(Part):
 
     def _hear_answer(self, case: Case, window: IkeWindow, message_id: int, now_ns: int) -> None:
         if window.first_asked is not None and message_id >= window.first_asked:
-            window.first_asked = None
+            window.first_asked = window.left_out = None
             self._deadlines.cancel(Due.UNANSWERED, case)
         if message_id >= window.answered:
             window.answered, window.made_up_ns = message_id + 1, None
@@ -160,17 +165,22 @@ class IkeWindows(Part):
         window = case.window
         if window is None or window.first_asked is None:
             return
-        if window.is_found and case.is_contested:
-            # It would come back for what we send, from a gateway that serves it.
+        if (window.is_found and case.is_contested) or (window.left_out is not None and case.in_move):
+            # It would come back for what we send, from a gateway that serves it, or is about to.
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
             return
         if window.is_found:
             asked = case.ike_sa.message_id_initiator - 1
             lost = range(max(0, asked - LEFT_OUT_MAX), asked)
             window.made_up_ns = now_ns
-        else:
+        elif window.left_out is None:
             lost = range(window.first_asked - 1, window.first_asked)
-        window.first_asked = None
+        elif case.behind is None:
+            lost = range(window.left_out, window.first_asked)
+        else:
+            # They are among what it is being sent.
+            return
+        window.first_asked = window.left_out = None
         if lost:
             self._used_message_ids.fill(case, lost, is_first_known=True, now_ns=now_ns)
 
@@ -199,6 +209,19 @@ def _begin(case: Case, now_ns: int) -> IkeWindow:
         told_ns=now_ns + _ANSWER_NS,
     )
     return case.ike_window
+
+
+def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
+    """An IKE daemon that is ahead of an adopted record has asked the client something, or left message IDs
+    out for a move. Then it has asked one more at most, which cannot be answered."""
+    ahead = case.ike_sa.message_id_initiator - by_record.message_id
+    is_same = case.ike_sa.spis == by_record.spis
+    if ahead or not is_same:
+        case.installed.found_asking = None
+    if is_same and ahead in (RESERVED, RESERVED + 1) and case.behind is None and case.in_move is None:
+        window = case.window or _begin(case, now_ns)
+        if window.first_asked is None:
+            window.left_out, window.first_asked = by_record.message_id, by_record.message_id + RESERVED
 
 
 def _may_be_answered(case: Case) -> bool:

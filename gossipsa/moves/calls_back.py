@@ -186,7 +186,7 @@ class CallsBack(Part):
                 asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
                 message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
         handover.redirect = self._used_message_ids.stay_here(
-            case.record, message_ids, earlier, was_called=handover.is_called
+            case, message_ids, earlier, was_called=handover.is_called
         )
         if handover.redirect is None:
             self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)

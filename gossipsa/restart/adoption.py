@@ -341,6 +341,7 @@ class Adoption(Part):
         case = self._cases.own(adopted, former=self._holders(record))
         case.installed.found_ns = now_ns
         ike_sa = record.state.ike_sa
+        case.installed.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
             case.installed.found_expecting = SentRequest(
                 spis=ike_sa.spis, message_id=ike_sa.message_id_responder

@@ -244,6 +244,8 @@ class Installed(msgspec.Struct, gc=False):
     """When it was adopted from an earlier boot of ours, if it was."""
     found_expecting: SentRequest | None = None
     """What the IKE daemon waited for then, if it had taken the client over: it may never have answered it."""
+    found_asking: SentRequest | None = None
+    """The IKE daemon's next request by the record that was adopted, until it has told of another one."""
     is_lost: bool = False
     """True if neither of them serves it any more."""
     unusable: frozenset[int] = frozenset()
@@ -269,6 +271,8 @@ class IkeWindow(msgspec.Struct, gc=False):
     ike_sa: IkeSpis
     first_asked: int | None = None
     """Of the first request of an IKE daemon that was started anew, until the client answers it."""
+    left_out: int | None = None
+    """The first of the message IDs before that one which an earlier boot of ours may have left out."""
     is_found: bool = False
     """True if that IKE daemon went on, and we began anew: nobody knows what the client has yet to take."""
     made_up_ns: int | None = None
@@ -307,6 +311,8 @@ class Behind(msgspec.Struct, eq=False):
     sendings: int = 0
     told_ns: int = 0
     """By then our IKE daemon has heard which message IDs are used: nothing is sent before."""
+    is_untold: bool = False
+    """True if it may never have heard: an earlier boot of ours died while it was telling."""
 
 
 class Case(msgspec.Struct, eq=False, gc=False):
@@ -420,5 +426,5 @@ class Case(msgspec.Struct, eq=False, gc=False):
         self.in_ownership = self.ike_window = self.behind = None
         self.whereabouts = Whereabouts()
         installed = self.installed
-        installed.found_ns = installed.found_expecting = installed.raising = None
+        installed.found_ns = installed.found_expecting = installed.found_asking = installed.raising = None
         installed.is_lost, installed.unusable = False, frozenset()

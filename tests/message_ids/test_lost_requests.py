@@ -8,6 +8,8 @@ import pytest
 from gossipsa.core.effects import SendIke
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
+from gossipsa.message_ids.used import RESERVED
+from gossipsa.replication.sent_request import SentRequest
 from tests.calls.test_redirect import Client, empty_informational
 from tests.takeover.test_conflict import CLIENT, SPOKE_NS, Owner
 
@@ -93,3 +95,20 @@ def test_client_that_left_gets_nothing(restart: Restart) -> None:
     restart.asks()
     restart.owner.cases.disown(restart.owner.case)
     assert restart.sent() == []
+
+
+@pytest.mark.parametrize("is_answered", [False, True])
+def test_message_ids_that_an_adopted_record_lacks_are_made_up_for_if_the_client_waits_for_them(
+    restart: Restart, is_answered: bool
+) -> None:
+    case, left_out = restart.owner.case, restart.first - RESERVED
+    case.ike_window = None
+    case.installed.found_asking = SentRequest(spis=case.ike_sa.spis, message_id=left_out)
+    restart.windows.changed(case, now_ns=SPOKE_NS)
+    assert restart.sent() == []
+    restart.asks()
+    if is_answered:
+        answer = restart.answer(restart.first)
+        restart.windows.hear(case, peek_header(answer), answer, now_ns=SPOKE_NS)
+    sent = [peek_header(data).message_id for data in restart.sent()]
+    assert sent == ([] if is_answered else [left_out, left_out + 1])

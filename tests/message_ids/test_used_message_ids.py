@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -12,6 +13,8 @@ from gossipsa.calls.redirect import Redirect
 from gossipsa.core.effects import ActivateClient, SendIke
 from gossipsa.core.settings import TakeoverSettings
 from gossipsa.ikev2.message import peek_header
+from gossipsa.message_ids.used import RESERVED
+from gossipsa.replication.sent_request import SentRequest
 from tests.calls.test_redirect import Client
 from tests.takeover.test_conflict import SPOKE_NS, Owner
 
@@ -98,3 +101,23 @@ def test_ike_daemon_is_told_only_what_it_does_not_know() -> None:
     (activation,) = owner.outbox.effects
     assert isinstance(activation, ActivateClient)
     assert activation.message_id_initiator == 7
+
+
+@pytest.mark.parametrize("asked_since", [0, 1])
+def test_ike_daemon_is_told_again_after_a_restart_unless_it_has_gone_on(asked_since: int) -> None:
+    owner = Owner()
+    case, state = owner.case, owner.case.record.state
+    known, responder = state.ike_sa.message_id_initiator, state.ike_sa.message_id_responder
+    owner.replicator.note_untaken(
+        case.client, SentRequest(spis=state.ike_sa.spis, message_id=known - RESERVED)
+    )
+    owner.used_message_ids.recover(case, now_ns=SPOKE_NS)
+    owner.replicator.change(
+        case.client, state.with_message_ids(initiator=known + asked_since, responder=responder)
+    )
+    effects = owner.outbox.effects
+    while not any(isinstance(effect, SendIke) for effect in effects):
+        owner.deadlines.tick(now_ns=owner.deadlines.next_deadline_ns())
+    told = [effect.message_id_initiator for effect in effects if isinstance(effect, ActivateClient)]
+    assert told == ([] if asked_since else [known])
+    assert isinstance(effects[0], SendIke if asked_since else ActivateClient)
