@@ -175,7 +175,7 @@ class UsedMessageIds(Part):
                 is_at_local=True,
                 earlier=earlier,
                 paths=self._told_addresses.paths_from(local.address) if was_called else None,
-                lost_max=_lost_max(case, min(message_ids)),
+                lost_max=_lost_max(case),
             )
         except CallerError as error:
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
@@ -246,15 +246,14 @@ class UsedMessageIds(Part):
         self._replicator.note_untaken(case.client, first)
 
 
-def _lost_max(case: Case, message_id: int) -> int:
-    """So many requests before that one may never have reached the client."""
-    record, window = case.record, case.window
+def _lost_max(case: Case) -> int:
+    """So many requests before the first one that we know of may never have reached the client."""
+    record = case.record
     if record.state.is_bare and record.found_ike_sa == case.ike_sa.spis:
         # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
         return LEFT_OUT_MAX
-    if window is not None and window.left_out is not None:
-        return min(max(1, message_id - window.left_out), LEFT_OUT_MAX)
-    return 1
+    # An earlier boot may have died before its replicas heard what it had left out.
+    return 1 if case.installed.found_ns is None else RESERVED + 1
 
 
 def expected_when_found(case: Case) -> int | None:
