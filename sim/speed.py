@@ -20,7 +20,7 @@ from sim.virtual_clock import SECOND_NS
 BENCH_SIZES = ((5, 50), (20, 400), (50, 1_000))
 """Gateways and clients: about a minute in all."""
 FULL_SIZES = (*BENCH_SIZES, (1_000, 20_000))
-"""With the last one, an hour or two."""
+"""With the last one, half an hour and 13 GB."""
 
 _PACKET_INTERVAL_NS = 10 * SECOND_NS
 _PEER_CHECK_INTERVAL_NS = 30 * SECOND_NS
