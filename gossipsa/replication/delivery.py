@@ -77,7 +77,7 @@ class Delivery:
             if now_ns < self._lost_ns(sent_ns):
                 break
             due.append(client)
-        if self._waiting and (len(self._waiting) >= RECORDS_A_FRAME_MAX or now_ns >= self._gathered_ns()):
+        if self._waiting and (self._fills_a_frame() or now_ns >= self._gathered_ns()):
             due += self._next(lost=frozenset(due))
         if due:
             self._framed_ns = now_ns
@@ -109,6 +109,12 @@ class Delivery:
                 continue
             found.append(client)
         return found
+
+    def _fills_a_frame(self) -> bool:
+        """To use each bit of room at once would make frames ever smaller (the silly window of RFC 813)."""
+        if len(self._waiting) < RECORDS_A_FRAME_MAX:
+            return False
+        return self._room() >= RECORDS_A_FRAME_MAX or not self._under_way
 
     def _room(self) -> int:
         most = self._settings.unacknowledged_records_max

@@ -20,3 +20,16 @@ def test_few_records_wait_in_a_stream_before_claims_and_all_go_in_the_end():
         delivery.acknowledged(client)
     assert delivery.take_due(is_beside_claims=True, now_ns=2) == CLIENTS[128:160]
     assert delivery.take_due(now_ns=3) == CLIENTS[160 : 32 + settings.unacknowledged_records_max]
+
+
+def test_a_little_room_is_not_used_at_once_while_many_wait():
+    delivery = Delivery(ReplicationSettings())
+    for client in CLIENTS:
+        delivery.add(client)
+    sent = delivery.take_due(now_ns=0)
+    frames = []
+    for now_ns, client in enumerate(sent[:70], start=1):
+        delivery.acknowledged(client)
+        frames.append(len(delivery.take_due(now_ns=now_ns)))
+    assert [size for size in frames if size] == [32, 32]
+    assert len(delivery.take_due(now_ns=delivery.next_deadline_ns())) == 6
