@@ -35,7 +35,7 @@ IKE_TIMEOUT_S = 30.0
 KERNEL_TIMEOUT_S = 30.0
 """How long the kernel may take for a batch. The first SA of a cipher may load modules for seconds."""
 
-_SAS_AT_ONCE = 4_096
+SAS_AT_ONCE = 4_096
 """Some 4 ms of work."""
 
 Reasons = dict[ClientId, str]
@@ -75,7 +75,7 @@ class Backends:
         except trio.TooSlowError:
             raise KernelError("the kernel does not answer", errno=errno.ETIMEDOUT) from None
         by_id: dict[SaId, KernelSa] = {}
-        async for part in in_turns(sas, _SAS_AT_ONCE):
+        async for part in in_turns(sas, SAS_AT_ONCE):
             by_id.update({sa.id: sa for sa in part})
         return by_id
 

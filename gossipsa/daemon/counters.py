@@ -9,7 +9,7 @@ import trio
 
 from gossipsa.core.effects import Report
 from gossipsa.core.inputs import CountersRead, Input
-from gossipsa.daemon.backends import Backends
+from gossipsa.daemon.backends import SAS_AT_ONCE, Backends
 from gossipsa.daemon.batches import in_turns
 from gossipsa.daemon.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.daemon.counts import Count, Counts
@@ -28,7 +28,6 @@ _REUSE = (
 )
 _CLIENTS_AT_ONCE = 512
 """Some 4 ms of work; heartbeats have their turn in between."""
-_SAS_AT_ONCE = 4_096
 
 
 class CounterReader:
@@ -94,7 +93,7 @@ class CounterReader:
         self._is_failing = False
         self._counts.add(Count.COUNTER_DUMPS)
         odd: dict[SaId, KernelSa] = {}
-        async for part in in_turns(tuple(sas.values()), _SAS_AT_ONCE):
+        async for part in in_turns(tuple(sas.values()), SAS_AT_ONCE):
             odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})
         self._look_for_reuse(odd)
         await self._numbers.fence_creators(self._clients, odd)

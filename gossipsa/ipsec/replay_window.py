@@ -143,12 +143,8 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     def follow(self) -> ReplayWindow:
         """As `accept` for the next number: what most packets have."""
-        return ReplayWindow(
-            window_packets=self.window_packets,
-            extended=self.extended,
-            top_sequence=self.top_sequence + 1,
-            bitmap=(self.bitmap << 1 | 1) & (1 << self.window_packets) - 1,
-        )
+        mask = (1 << self.window_packets) - 1
+        return self._moved(self.top_sequence + 1, (self.bitmap << 1 | 1) & mask)
 
     def _moved(self, top_sequence: int, bitmap: int) -> ReplayWindow:
         return ReplayWindow(

@@ -29,12 +29,8 @@ class Draws:
         self._logarithms: dict[GatewayName, tuple[float, ...]] = {}
         self._firsts: dict[GatewayName, float] = {}
 
-    def score(self, candidate: GatewayName, shard: int, *, weight: float) -> float:
-        """The higher, the better; `weight` is above 0."""
-        return -weight / self.logarithms(candidate)[shard]
-
     def scores(self, candidate: GatewayName, *, weight: float) -> list[float]:
-        """The same of all shards."""
+        """By shard. The higher, the better; `weight` is above 0."""
         return [-weight / logarithm for logarithm in self.logarithms(candidate)]
 
     def logarithms(self, candidate: GatewayName) -> tuple[float, ...]:

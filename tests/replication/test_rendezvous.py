@@ -17,11 +17,11 @@ def test_a_score_is_positive_and_always_the_same(
     owner: GatewayName, candidate: GatewayName, shard: int, weight: float
 ) -> None:
     draws = Draws(owner)
-    score = draws.score(candidate, shard, weight=weight)
+    score = draws.scores(candidate, weight=weight)[shard]
     assert score > 0
     draws.keep((), firsts=())
-    assert draws.score(candidate, shard, weight=weight) == score
-    assert draws.first(candidate) == draws.score(candidate, 0, weight=1.0)
+    assert draws.scores(candidate, weight=weight)[shard] == score
+    assert draws.first(candidate) == draws.scores(candidate, weight=1.0)[0]
 
 
 @given(names, names, st.integers(0, SHARD_COUNT - 1), st.floats(0.001, 1e6))
@@ -29,4 +29,4 @@ def test_more_weight_scores_higher(
     owner: GatewayName, candidate: GatewayName, shard: int, weight: float
 ) -> None:
     draws = Draws(owner)
-    assert draws.score(candidate, shard, weight=weight) < draws.score(candidate, shard, weight=2 * weight)
+    assert draws.scores(candidate, weight=weight)[shard] < draws.scores(candidate, weight=2 * weight)[shard]
