@@ -2,7 +2,7 @@
 
 A full collection looks at every object that could be part of a cycle, secrets and addresses too. Of a
 hundred thousand clients that takes half a second, in which the gateway is silent and taken for dead. What
-has survived two young collections is no garbage, and the state of clients has no cycles: later ones need not
+has survived a young collection is no garbage, and the state of clients has no cycles: later ones need not
 look at it.
 """
 
@@ -17,8 +17,7 @@ import trio
 THAWED_OBJECTS_MAX = 200_000
 """Up to so many survivors are looked at again now and then: that takes some fifty milliseconds at most."""
 THAW_INTERVAL_S = 600.0
-_THRESHOLDS = (1_000, 1, 1)
-"""Counted is what was made less what was freed: while clients move, ten times as much is young."""
+_THRESHOLDS = (5_000, 1, 1)
 
 
 def freeze_survivors() -> None:
@@ -26,6 +25,15 @@ def freeze_survivors() -> None:
     if _freeze not in gc.callbacks:
         gc.callbacks.append(_freeze)
     gc.set_threshold(*_THRESHOLDS)
+
+
+def collect_young() -> None:
+    """For whoever has worked for a while.
+
+    The collector counts what was made less what was freed. While new states take the place of old ones it
+    sees no reason to run, and then has to look at all of them in one go.
+    """
+    gc.collect(1)
 
 
 async def thaw_now_and_then(is_busy: Callable[[], bool]) -> None:

@@ -15,6 +15,7 @@ import trio
 from gossipsa.core.effects import Effect
 from gossipsa.core.inputs import FrameReceived, Input, TimerDue
 from gossipsa.daemon.clock import NS_PER_S
+from gossipsa.daemon.collector import collect_young
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 
@@ -30,6 +31,8 @@ _DATAGRAMS_NS = 3_000_000
 """How much of a turn they may take while other inputs wait."""
 _PROMPT_NS = 5_000_000
 """A timer that is no later than this was not held up by work."""
+_COLLECTED_AFTER_NS = 30_000_000
+"""Of work: what that leaves behind is looked at in a millisecond."""
 
 
 class Core(Protocol):
@@ -90,8 +93,10 @@ class RunLoop:
 
     async def run(self) -> None:
         """Handle inputs and deadlines until cancelled."""
+        worked_ns = 0
         while True:
             await self._wait()
+            begun_ns = self._clock_ns()
             handled = self._handle_arrivals()
             if self._is_due():
                 is_late = self._is_due(late_ns=_PROMPT_NS)
@@ -99,6 +104,10 @@ class RunLoop:
                     await self._catch_up(is_late=is_late)
                 if self._is_due():
                     self._step([TimerDue()])
+            worked_ns += self._clock_ns() - begun_ns
+            if worked_ns >= _COLLECTED_AFTER_NS:
+                worked_ns = 0
+                collect_young()
 
     async def _catch_up(self, *, is_late: bool) -> None:
         """Handle all that had arrived when a deadline passed: it may be the answer that stops this timer.
