@@ -33,6 +33,8 @@ numbered after the counters were read, and a large one has a number for each of 
 
 _ADOPTED_AT_ONCE = 256
 """Some 10 ms of work."""
+_LISTED_WITHIN_S = 0.01
+"""A client: fifty times what it takes. Those of whom the IKE daemon has not told by then count as gone."""
 
 
 class ClientKeeper:
@@ -120,7 +122,7 @@ class ClientKeeper:
         states = dict(effect.clients)
         try:
             sas = await self._backends.kernel_sas()
-            with trio.fail_after(IKE_TIMEOUT_S):
+            with trio.fail_after(IKE_TIMEOUT_S + len(states) * _LISTED_WITHIN_S):
                 held = await self._backends.ike.adopt_clients(
                     [ImportClient(client=client, state=state) for client, state in states.items()]
                 )

@@ -18,6 +18,7 @@ import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 
 import trio
 
@@ -37,6 +38,8 @@ logger = logging.getLogger(__name__)
 
 _FLIPS_MAX = 3
 _BLIND_REPEATS = 2
+_SAMPLE = 1_024
+"""So many clients tell which segment has few: to count all would cost each batch more the more there are."""
 SET_UPS_WAIT_S = 1.0
 """For a segment in which nobody connects: with 16 there nearly always is one."""
 SET_UPS_POLL_S = 0.005
@@ -90,7 +93,7 @@ class Activator:
         sas = [each.sa for each in activations if each.is_passive]
         if not sas:
             return {}
-        clients = tuple(other_clients)
+        clients = tuple(islice(other_clients, _SAMPLE))
         for _ in range(_FLIPS_MAX):
             await self._flip_only(
                 sas,

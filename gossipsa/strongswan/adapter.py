@@ -9,12 +9,13 @@ from __future__ import annotations
 import logging
 import socket
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 
 import trio
 
+from gossipsa.daemon.batches import in_turns
 from gossipsa.daemon.ike_daemon import ActivateClient, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
@@ -24,7 +25,7 @@ from gossipsa.strongswan.activation import Activation, Activator
 from gossipsa.strongswan.address_pools import AddressPools
 from gossipsa.strongswan.client_table import ClientTable, TableLimits
 from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.strongswan.follower import CharonFollower, Session
+from gossipsa.strongswan.follower import CLIENTS_A_TURN, CharonFollower, Session
 from gossipsa.strongswan.ha_attributes import Attribute, MessageType
 from gossipsa.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
 from gossipsa.strongswan.ha_socket import HaSocket
@@ -274,26 +275,25 @@ class Charon:
         that nobody claims are remains of a takeover that our earlier boot did not finish: they are deleted.
         Established ones that nobody knows are asked for, which makes charon rekey all its CHILD_SAs.
         """
-        held: tuple[ClientId, ...] = ()
+        held: list[ClientId] = []
         async with self._follower.changing:
-            for each in clients:
-                _follow(each, self._table.take_up)
+            async for some in in_turns(clients, CLIENTS_A_TURN):
+                for each in some:
+                    _follow(each, self._table.take_up)
             self._follower.start_reading()
             try:
                 session = self._follower.session
                 self._follower.read_messages()
-                listed = await session.listing.ike_sas()
-                self._follower.read_messages()
-                found = {each.client: self._listed(each.client, listed) for each in clients}
-                held = tuple(client for client, sa in found.items() if sa is not None)
-                self._passive |= {client for client, sa in found.items() if sa and sa.state == PASSIVE}
-                self._follower.note_endpoints(listed.values())
-                await self._settle_unknown(listed.values(), session)
+                before = self._table.ike_sas()
+                listed = await self._follower.list_all(session)
+                async for some in in_turns(clients, CLIENTS_A_TURN):
+                    held += [each.client for each in some if self._take_if_held(each.client, listed, before)]
+                await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
                 logger.warning("clients cannot be adopted: %s", error)
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
-        return held
+        return tuple(held)
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
         """Lease none of these virtual addresses. Raises IkeDaemonError."""
@@ -402,9 +402,17 @@ class Charon:
         except IkeDaemonError as error:
             return {each.sa.spis: error for each in activations}
 
-    def _listed(self, client: ClientId, listed: dict[IkeSpis, ListedIkeSa]) -> ListedIkeSa | None:
-        state = self._table.state(client)
-        return None if state is None else listed.get(state.ike_sa.spis)
+    def _take_if_held(
+        self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]
+    ) -> bool:
+        """True if charon has a client. An IKE_SA that was made while it listed may be in no list."""
+        spis = self._table.ike_sa_of(client)
+        if spis is None:
+            return False
+        sa = listed.get(spis)
+        if sa is not None and sa.state == PASSIVE:
+            self._passive.add(client)
+        return sa is not None or spis not in before
 
     async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: Session) -> None:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]

@@ -156,6 +156,15 @@ class ClientTable:
         found = self._clients.get(client)
         return None if found is None else found.state()
 
+    def ike_sa_of(self, client: ClientId) -> IkeSpis | None:
+        """Return the current IKE_SA of a client, or None if it is not followed."""
+        found = self._clients.get(client)
+        return None if found is None else found.current
+
+    def ike_sas(self) -> frozenset[IkeSpis]:
+        """Return the IKE_SAs of all clients, the replaced ones too."""
+        return frozenset(self._by_spis)
+
     def remote_addresses(self, *, without: Collection[ClientId]) -> Iterator[IpAddress]:
         """Yield the addresses of all clients but some."""
         for client in self._clients.values():

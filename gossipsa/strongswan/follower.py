@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 import trio
 
+from gossipsa.daemon.batches import in_turns
 from gossipsa.daemon.ike_daemon import (
     ClientChanged,
     ClientDeleted,
@@ -22,7 +23,7 @@ from gossipsa.daemon.ike_daemon import (
     MeansChanged,
 )
 from gossipsa.errors import IkeDaemonError
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, Uncarried
 from gossipsa.strongswan.charon_process import CharonProcess, process_behind
 from gossipsa.strongswan.client_table import ClientTable, Neglected
@@ -58,6 +59,9 @@ from gossipsa.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.strongswan.vici_codec import ViciMessage, text
 
 logger = logging.getLogger(__name__)
+
+CLIENTS_A_TURN = 512
+"""Of all that charon has: some 3 ms of work."""
 
 _RECONNECT_S = 0.05
 _EXPIRE_S = 0.25
@@ -150,6 +154,8 @@ class CharonFollower:
         self._has_session = trio.Event()
         self._resync_wanted = trio.Event()
         self._overflow_seen = 0
+        self._roamed: dict[IkeSpis, tuple[Endpoint, Endpoint]] | None = None
+        """While all are listed: where those are now that have moved meanwhile, local and remote."""
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled."""
@@ -188,11 +194,23 @@ class CharonFollower:
         """Let a message change the table, as if charon had sent it."""
         self._emit(self.table.handle(message, now_ns=_now_ns()))
 
-    def note_endpoints(self, listed: Iterable[ListedIkeSa]) -> None:
-        """Take addresses from a list of IKE_SAs."""
-        for sa in listed:
-            if sa.local is not None and sa.remote is not None and sa.state == ESTABLISHED:
-                self._emit(self.table.endpoints_changed(sa.spis, local=sa.local, remote=sa.remote))
+    async def list_all(self, session: Session) -> dict[IkeSpis, ListedIkeSa]:
+        """List every IKE_SA, and take the addresses. For whoever holds `changing`. Raises as VICI does.
+
+        Of very many that takes seconds: the table is newer than the list.
+        """
+        roamed = self._roamed = {}
+        try:
+            listed = await session.listing.ike_sas()
+            self.read_messages()
+            async for some in in_turns(tuple(listed.values()), CLIENTS_A_TURN):
+                for sa in some:
+                    local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
+                    if local is not None and remote is not None and sa.state == ESTABLISHED:
+                        self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
+        finally:
+            self._roamed = None
+        return listed
 
     def want_resync(self) -> None:
         """Have charon asked for everything it has, soon and not too often."""
@@ -285,9 +303,7 @@ class CharonFollower:
                 message = resync_message(self.segment_count)
                 await self.sender.send_until_read(encode_in_each((message,), session.wire_formats))
                 # Charon repeats addresses as they were at first.
-                listed = await session.listing.ike_sas()
-                self.read_messages()
-                self.note_endpoints(listed.values())
+                await self.list_all(session)
         except IkeDaemonError as error:
             logger.warning("charon did not tell: %s", error)
 
@@ -455,6 +471,8 @@ class CharonFollower:
             if name == "ike-update" and local is not None and remote is not None:
                 # The section has the addresses from before; those after stand outside.
                 self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
+                if self._roamed is not None:
+                    self._roamed[sa.spis] = (local, remote)
             elif name == "ike-updown" and text(message, "up") != "yes":
                 # Of passive IKE_SAs, this is the only word there is.
                 self._emit(self.table.ike_sa_lost(sa.spis, now_ns=_now_ns()))

@@ -14,6 +14,8 @@ HA_PORT = 4510
 """Fixed in charon."""
 HA_LOCAL = Endpoint(address=IPv4Address("127.0.0.1"), port=HA_PORT)
 HA_REMOTE = Endpoint(address=IPv4Address("127.0.0.2"), port=HA_PORT)
+IKE_SA_TABLE_SIZE = 4_096
+"""What is advised for charon.ikesa_table_size."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,7 +42,7 @@ class CharonSettings:
     address_pools: tuple[IpNetwork, ...] = ()
     """What charon.plugins.ha.pools has. Addresses of clients that moved away are kept out of these."""
     command_timeout_ns: int = 10 * 10**9
-    """For one VICI command, and for charon to read what it was sent; 100 ms to 10 min."""
+    """For the next word of a VICI answer, and for charon to read what it was sent; 100 ms to 10 min."""
     connections_wait_ns: int = 5 * 10**9
     """How long an import waits for charon, just started, to load its connections; 0 to 10 min."""
     adoption_wait_ns: int = 10 * 10**9

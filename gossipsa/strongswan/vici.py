@@ -45,6 +45,8 @@ class ViciConnection:
         """Events of commands."""
         self._lock = trio.Lock()
         self._closed = False
+        self._patience = trio.CancelScope()
+        """Of the command that runs. It begins anew with each event: a list is as long as clients are many."""
 
     @classmethod
     async def connect(cls, path: Path, *, timeout_ns: int) -> ViciConnection:
@@ -118,7 +120,7 @@ class ViciConnection:
     async def _complete(self, exchange: Coroutine[Any, Any, ViciMessage]) -> ViciMessage:
         complete = False
         try:
-            with trio.fail_after(self._timeout_s):
+            with trio.fail_after(self._timeout_s) as self._patience:
                 answer = await exchange
             complete = True
         except trio.TooSlowError:
@@ -140,6 +142,7 @@ class ViciConnection:
             match packet.type:
                 case PacketType.EVENT:
                     if on_event is not None:
+                        self._patience.deadline = trio.current_time() + self._timeout_s
                         on_event(packet.body)
                 case PacketType.CMD_RESPONSE:
                     return message_of(packet.body)

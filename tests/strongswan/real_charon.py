@@ -26,6 +26,7 @@ from gossipsa.strongswan.errors import CharonUnavailableError
 from gossipsa.strongswan.listing import CharonListing
 from gossipsa.strongswan.sa_listing import ListedIkeSa
 from gossipsa.strongswan.segments import segment_of
+from gossipsa.strongswan.settings import IKE_SA_TABLE_SIZE
 from gossipsa.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.strongswan.vici_codec import ViciArguments, ViciMessage
 
@@ -35,7 +36,7 @@ CLIENT_ADDRESS = "10.255.0.2"
 INNER_ADDRESS = "10.253.0.1"
 INNER_NETWORK = "10.253.0.0/24"
 POOL = "10.254.0.0/24"
-LEASES = ("10.254.0.1", "10.254.0.2")
+LEASES = ("10.254.0.1", "10.254.0.2", "10.254.0.3")
 """What the first clients of a gateway get as virtual addresses."""
 SEGMENT_COUNT = 16
 
@@ -174,6 +175,7 @@ vici {self.plugins}
     install_routes = no
     install_virtual_ip = no
     dos_protection = no
+    ikesa_table_size = {IKE_SA_TABLE_SIZE}
     port = {self.ike_port}
     port_nat_t = {self.ike_nat_port}
     delete_rekeyed_delay = 1

@@ -18,7 +18,7 @@ from tests.strongswan.test_real_charon import Follower, beside, client, namespac
 __all__ = ["client", "namespace"]
 pytestmark = needs_charon
 
-FIRST, SECOND = map(IPv4Address, real_charon.LEASES)
+FIRST, SECOND = map(IPv4Address, real_charon.LEASES[:2])
 
 
 @pytest.fixture

@@ -907,3 +907,40 @@ async def test_what_charon_had_no_room_for_is_sent_again(
         listed = await gateway.ike_sas()
         assert len(listed) == 31
         assert all(len(sa.children) == 1 for sa in listed)
+
+
+async def test_what_clients_do_while_all_are_listed_after_our_restart_harms_nobody(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    """A list of very many takes seconds: meanwhile one rekeys its IKE_SA, one goes, and the others roam."""
+    held = held_socket()
+    await gateway.start()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        for number in range(3):
+            await connect(client, number)
+        await follower.until(lambda: [len(state.children) for state in follower.states.values()] == [1] * 3)
+        recalled = [ImportClient(client=name, state=state) for name, state in follower.states.items()]
+    rekeys, goes, roams = recalled
+    list_sas = CharonListing.ike_sas
+
+    async def list_slowly(listing: CharonListing) -> object:
+        listed = await list_sas(listing)
+        await client.request("rekey", {"ike": "c0"})
+        await follower.until(
+            lambda: follower.states.get(rekeys.client, rekeys.state).ike_sa.spis != rekeys.state.ike_sa.spis
+        )
+        await client.request("terminate", {"ike": "c1"})
+        await follower.until(lambda: follower.charon._table.state(goes.client) is None)
+        real_charon.move_client()
+        await follower.until(
+            lambda: follower.states.get(roams.client, roams.state).ike_sa.remote != roams.state.ike_sa.remote
+        )
+        return listed
+
+    async with beside(gateway, inherited=held) as follower:
+        with mock.patch.object(CharonListing, "ike_sas", list_slowly):
+            assert await follower.charon.adopt_clients(recalled) == (rekeys.client, roams.client)
+        assert follower.charon._table.state(roams.client).ike_sa.remote != roams.state.ike_sa.remote
+        await trio.testing.wait_all_tasks_blocked()
+        # It would make charon rekey the CHILD_SAs of all clients.
+        assert "resyncs" not in follower.charon.counters

@@ -191,6 +191,27 @@ async def test_silence_closes_the_connection(ends: Ends, autojump_clock: trio.te
         await connection.request("version")
 
 
+async def test_a_list_may_take_long_while_it_goes_on(
+    ends: Ends, autojump_clock: trio.testing.MockClock
+) -> None:
+    connection, other = ends
+    events: list[bytes] = []
+
+    async def answer_slowly() -> None:
+        await other.take()
+        await other.give(PacketType.EVENT_CONFIRM)
+        await other.take()
+        for _ in range(5):
+            await trio.sleep(0.6 * TIMEOUT_NS / 1e9)
+            await other.give(PacketType.EVENT, "list-sa")
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(answer_slowly)
+        with pytest.raises(CharonUnavailableError, match="in time"):
+            await connection.stream("list-sas", "list-sa", {}, events.append)
+        assert len(events) == 5
+
+
 async def test_a_cancelled_command_does_not_leave_its_answer_to_the_next(
     ends: Ends, autojump_clock: trio.testing.MockClock
 ) -> None:
