@@ -8,7 +8,7 @@ from pathlib import Path
 from gossipsa.diagnosis.charon_facts import VICI_PATHS, CharonFacts
 from gossipsa.diagnosis.interfaces import InterfaceAddress
 from gossipsa.identifiers import Endpoint
-from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
+from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, IKE_SA_TABLE_SIZE
 
 SEEDS_LINE = "seeds = []"
 _HA = "charon.plugins.ha"
@@ -18,6 +18,8 @@ CHARON_SETTINGS = f"""# For gossipsa; written by `gossipsa init`. charon reads t
 charon {{
     # gossipsa makes the routes of clients that it moves, and routes of charon's would hide them.
     install_routes = no
+    # Without a table, charon looks through all its clients for each one that comes.
+    ikesa_table_size = {IKE_SA_TABLE_SIZE}
     plugins {{
         # charon tells gossipsa of its clients over loopback.
         ha {{

@@ -7,10 +7,12 @@ from datetime import datetime, timedelta
 
 from gossipsa.diagnosis.charon_facts import CharonFacts, Pool
 from gossipsa.diagnosis.examination import Check, Finding, problem, warning
-from gossipsa.strongswan.settings import CharonSettings
+from gossipsa.strongswan.settings import IKE_SA_TABLE_SIZE, CharonSettings
 
 OLDEST_CHARON = (5, 5, 2)
 _HA = "charon.plugins.ha"
+_IKE_SAS_A_ROW = 500
+"""Of charon's table: with so many, to find one costs as much as to take it over."""
 _SOON = timedelta(days=30)
 _RESTART = "restart charon at an hour that suits its clients: a restart ends their connections"
 
@@ -32,6 +34,7 @@ def check_charon(
             "upgrade it to 5.5.2 or later",
         )
     yield from _check_ha(charon, ours, settings)
+    yield from _check_table(charon, settings)
     yield from _check_connections(charon)
     yield from _check_certificates(charon, now)
     for pool in charon.full_pools:
@@ -98,6 +101,17 @@ def _check_ha(charon: CharonFacts, ours: CharonSettings, settings: Mapping[str, 
             "stays "
             "shut",
             "name the same networks in ike.address_pools of gossipsa.toml, and restart gossipsa",
+        )
+
+
+def _check_table(charon: CharonFacts, settings: Mapping[str, str]) -> Iterator[Finding]:
+    rows = settings.get("charon.ikesa_table_size", "1")
+    if rows.isdecimal() and charon.ike_sas >= _IKE_SAS_A_ROW * max(1, int(rows)):
+        yield warning(
+            Check.CHARON,
+            f"charon.ikesa_table_size is {rows}: charon looks through hundreds of IKE_SAs for each client "
+            "that is taken over",
+            f"ikesa_table_size = {IKE_SA_TABLE_SIZE} in strongswan.conf, and {_RESTART}",
         )
 
 

@@ -61,6 +61,13 @@ def test_healthy_charon_has_no_findings() -> None:
     assert found({}) == []
 
 
+def test_many_clients_need_a_table() -> None:
+    (finding,) = found({"ike_sas": 500})
+    assert "ikesa_table_size = 4096" in finding.remedy
+    assert found({"ike_sas": 499}) == []
+    assert found({"ike_sas": 100_000}, {**SETTINGS, "charon.ikesa_table_size": "4096"}) == []
+
+
 @pytest.mark.parametrize(
     ("facts", "check", "cause"),
     [

@@ -351,6 +351,7 @@ charon {{
     load = {plugins}
     threads = 16
     reuse_ikesa = no
+    ikesa_table_size = 4096
     # Every client of the lab comes from one address at the same time.
     dos_protection = no
     {daemon}
