@@ -38,7 +38,7 @@ logger = logging.getLogger(__name__)
 
 _FLIPS_MAX = 3
 _BLIND_REPEATS = 2
-_SAMPLE = 1_024
+_SAMPLE = 256
 """So many clients tell which segment has few: to count all would cost each batch more the more there are."""
 SET_UPS_WAIT_S = 1.0
 """For a segment in which nobody connects: with 16 there nearly always is one."""

@@ -34,6 +34,7 @@ from gossipsa.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.kernel.xfrm.messages import encode
 from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.kernel.xfrm.policies import Policies, PolicyRecord, decode_own_policy
+from gossipsa.kernel.xfrm.policy_listing import PolicyListing
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.kernel.xfrm.routes import Routes
 from gossipsa.kernel.xfrm.security_associations import SecurityAssociations
@@ -116,6 +117,7 @@ class XfrmKernel:
         route: RequestSocket,
         associations: SecurityAssociations,
         left: Sequence[PolicyRecord],
+        listing: PolicyListing,
         departures: Departures,
         ike: IkeSockets,
         limits: trio.MemoryReceiveChannel[PacketLimitReached],
@@ -124,6 +126,7 @@ class XfrmKernel:
     ) -> None:
         self.counters = counters
         self._associations = associations
+        self._listing = listing
         self._departures = departures
         self._route = route
         self._policies = Policies(
@@ -170,7 +173,7 @@ class XfrmKernel:
         return await self._policies.unblock(blocks)
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        return await self._policies.delete_others(destinations)
+        return await self._policies.delete_others(destinations, await self._listing.by_remote())
 
     async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._routes.check(routes, interface_ids=self._policies.interface_ids)
@@ -214,6 +217,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
         left = await xfrm.dump(
             encode(MessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
         )
+        listing = PolicyListing(xfrm, buffer_bytes=settings.event_buffer_bytes)
         departures = Departures(xfrm=xfrm, route=route, left=left)
         associations = SecurityAssociations(xfrm, window_packets=settings.replay_window_packets)
         with (
@@ -226,6 +230,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                 nursery.start_soon(monitor.run)
                 nursery.start_soon(ike.run)
                 nursery.start_soon(renew_fences, associations, counters)
+                nursery.start_soon(listing.run)
                 nursery.start_soon(departures.run)
                 yield XfrmKernel(
                     settings,
@@ -233,6 +238,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                     route=route,
                     associations=associations,
                     left=left,
+                    listing=listing,
                     departures=departures,
                     ike=ike,
                     limits=limits,

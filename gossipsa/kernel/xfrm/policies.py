@@ -11,7 +11,7 @@ from __future__ import annotations
 import errno
 import ipaddress
 import struct
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from gossipsa.errors import KernelError
@@ -133,23 +133,21 @@ class Policies:
         for selector in block.destinations:
             yield from self._left_wide.pop(covering_network(selector), ())
 
-    async def delete_others(self, towards: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+    async def delete_others(
+        self, towards: Sequence[OutboundBlock], by_remote: Mapping[Network, Mapping[int, PolicyRecord]]
+    ) -> tuple[Answer, ...]:
         """Delete all policies but our own that let something go between these ends, in whichever direction.
 
         Traps stay: they belong to a daemon that lives, and without them its packets would leave unencrypted.
 
-        Raises:
-            KernelError: the policies cannot be listed.
+        Args:
+            by_remote: see `PolicyListing`.
         """
-        request = encode(MessageType.GETPOLICY, UserPolicyId())
-        by_remote: dict[Network, list[PolicyRecord]] = {}
-        for record in await self._requests.dump(request, decode_policy_record, what="cannot list policies"):
-            by_remote.setdefault(remote_network(record), []).append(record)
         messages = [
             [
                 encode_delete(record)
                 for remote in dict.fromkeys(covering_network(selector) for selector in block.destinations)
-                for record in by_remote.get(remote, ())
+                for record in by_remote.get(remote, {}).values()
                 if not record.is_trap
                 and (not block.sources or local_network(record) in map(covering_network, block.sources))
             ]

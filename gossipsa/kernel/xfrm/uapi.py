@@ -59,6 +59,7 @@ class Group(IntEnum):
     """XFRMNLGRP_*: multicast groups."""
 
     EXPIRE = 2
+    POLICY = 4
 
 
 class Direction(IntEnum):

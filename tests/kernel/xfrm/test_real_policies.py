@@ -4,7 +4,9 @@ import socket
 import struct
 import time
 from ipaddress import IPv4Address, IPv6Address
+from unittest import mock
 
+import pytest
 import trio
 
 from gossipsa.identifiers import Endpoint
@@ -130,6 +132,34 @@ async def test_policies_of_a_dead_daemon_go_in_all_directions(real_policy_rig: X
     assert len(left) == 6
     assert sum("10.99.1.2/32" in policy for policy in left) == 5
     assert sum("action block" in policy for policy in left) == 1
+
+
+@pytest.mark.parametrize(("buffer_bytes", "readings"), [(8 << 20, 1), (4_096, 3)])
+async def test_policies_are_read_once_for_many_clients_and_later_ones_go_too(
+    real_policy_rig: XfrmRig, buffer_bytes: int, readings: int
+) -> None:
+    """They are read again only if the kernel's word of changes was lost."""
+    template = f"tmpl src {GATEWAY} dst {CLIENT} proto esp spi 0x1 reqid 1 mode tunnel"
+    async with open_xfrm_kernel(XfrmSettings(event_buffer_bytes=buffer_bytes)) as kernel:
+        with mock.patch.object(RequestSocket, "dump", autospec=True, side_effect=RequestSocket.dump) as dump:
+            assert await kernel.delete_outbound_policies([BLOCK]) == (None,)
+            for port in range(1, 20):
+                ends = f"src 192.168.7.0/24 dst {INNER}/32 proto tcp dport {port}"
+                run(f"ip xfrm policy add {ends} dir out priority 371327 {template}")
+            for _ in range(2):
+                assert await kernel.delete_outbound_policies([BLOCK]) == (None,)
+                assert policies() == []
+        assert dump.call_count == readings
+
+
+async def test_policy_that_became_a_trap_since_it_was_listed_stays(real_policy_rig: XfrmRig) -> None:
+    kernel, ends = real_policy_rig.kernel, f"src 192.168.7.0/24 dst {INNER}/32 dir out"
+    run(f"ip xfrm policy add {ends} tmpl src {GATEWAY} dst {CLIENT} proto esp spi 0x1 reqid 1 mode tunnel")
+    await kernel.delete_outbound_policies([OutboundBlock((selector("10.99.9.9", "10.99.9.9"),))])
+    run(f"ip xfrm policy update {ends} tmpl src {GATEWAY} dst {CLIENT} proto esp reqid 1 mode tunnel")
+    (trap,) = policies()
+    assert await kernel.delete_outbound_policies([BLOCK]) == (None,)
+    assert policies() == [trap]
 
 
 async def test_trap_of_a_living_daemon_stays(real_policy_rig: XfrmRig) -> None:
