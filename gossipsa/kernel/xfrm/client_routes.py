@@ -16,11 +16,11 @@ from gossipsa.kernel.covering_network import destination_of, network_of
 from gossipsa.kernel.xfrm.guards import Guards
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.kernel.xfrm.routes import Routes
+from gossipsa.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.kernel.xfrm.tunnel_interfaces import (
     NoInterfaceError,
     TunnelInterface,
     dump_tunnel_interfaces,
-    find_carriers,
     interface_for,
 )
 
@@ -29,11 +29,13 @@ class ClientRoutes:
     """Joins SAs, interfaces, policies and routes.
 
     Args:
-        xfrm, route: request sockets.
+        route: a request socket.
     """
 
-    def __init__(self, *, xfrm: RequestSocket, route: RequestSocket, routes: Routes, guards: Guards) -> None:
-        self._xfrm = xfrm
+    def __init__(
+        self, *, associations: SecurityAssociations, route: RequestSocket, routes: Routes, guards: Guards
+    ) -> None:
+        self._associations = associations
         self._route = route
         self._routes = routes
         self._guards = guards
@@ -112,7 +114,7 @@ class ClientRoutes:
     async def _ways(self, routes: Sequence[ClientRoute]) -> list[TunnelInterface | KernelError | None]:
         """For each route the interface into which it must lead, or None, or why there is none."""
         ids = tuple(dict.fromkeys(carrier for route in routes for carrier in route.carriers))
-        carriers = {carrier.id: carrier for carrier in await find_carriers(self._xfrm, ids)} if ids else {}
+        carriers = {carrier.id: carrier for carrier in await self._associations.find_carriers(ids)}
         if all(carrier.mark is None and not carrier.interface_id for carrier in carriers.values()):
             interfaces: list[TunnelInterface] = []
         else:

@@ -138,7 +138,9 @@ class XfrmKernel:
             table=settings.routing_table,
             metric=settings.route_metric,
         )
-        self._routes = ClientRoutes(xfrm=xfrm, route=route, routes=routes, guards=Guards(xfrm, left=left))
+        self._routes = ClientRoutes(
+            associations=associations, route=route, routes=routes, guards=Guards(xfrm, left=left)
+        )
         self._ike = ike
         self._limits = limits
         self._ike_messages = ike_messages

@@ -5,7 +5,8 @@ from __future__ import annotations
 import errno
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 import msgspec
@@ -26,12 +27,14 @@ from gossipsa.kernel.xfrm.sa_messages import (
 )
 from gossipsa.kernel.xfrm.sa_record import SaRecord, decode_kernel_sa, decode_mark, decode_sa_record
 from gossipsa.kernel.xfrm.segmentation import may_segment, used_part
+from gossipsa.kernel.xfrm.tunnel_interfaces import Carrier, decode_carrier
 from gossipsa.kernel.xfrm.uapi import Mark, MessageType, UserSaId
 
-T = TypeVar("T", KernelSa, SaRecord)
+T = TypeVar("T", KernelSa, SaRecord, Carrier)
 
 _MARKS_LAST_S = 0.25
 """Whoever waits for SAs asks again and again, and not each time for a listing of all."""
+_USUAL_MARKS_MAX = 4
 _WORN_PART = 0.2
 """Of its allowance that an SA has used when it gets a new one."""
 
@@ -48,6 +51,8 @@ class SecurityAssociations:
         self._window_packets = window_packets
         self._marks: dict[SaId, Mark] = {}
         """Of the SAs that had one when they were last listed: without it they are not found."""
+        self._usual_marks: tuple[Mark, ...] = ()
+        """Those that most of them had, as all clients of one VTI do: to try them is less than a listing."""
         self._marks_listed_s = -math.inf
         self._changing = trio.Lock()
         """A message that was made from what an SA was must not overtake another change of it."""
@@ -72,10 +77,11 @@ class SecurityAssociations:
             KernelError: the kernel does not answer.
         """
         found = await self._look_up(ids, decode_kernel_sa, marks_age_s=_MARKS_LAST_S)
-        for refusal in found:
-            if isinstance(refusal, Refusal) and refusal.errno != errno.ESRCH:
-                raise refusal.to_error("cannot read SAs")
-        return tuple(self._with_number_limit(sa) for sa in found if not isinstance(sa, Refusal))
+        return tuple(map(self._with_number_limit, _present(found)))
+
+    async def find_carriers(self, ids: Sequence[SaId]) -> list[Carrier]:
+        """Those of these SAs that are there, with what ties them to an interface. Raises KernelError."""
+        return _present(await self._look_up(ids, decode_carrier))
 
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         async with self._changing:
@@ -156,19 +162,25 @@ class SecurityAssociations:
 
     async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         answers = _Answers([f"delete {describe(sa_id)}" for sa_id in ids])
-        left = list(range(len(ids)))
-        for is_certain in (False, True):
-            if is_certain and left:
-                # An SA with a mark is not found without it, and must not be taken for gone.
-                await self._list_marks()
-                left = [index for index in left if ids[index] in self._marks]
+
+        async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
+            """Returns those that were not found."""
             answers.messages = [
-                (index, self._request(MessageType.DELSA, ids[index])) async for index in paced(left)
+                (index, self._request(MessageType.DELSA, ids[index], mark)) async for index in paced(indexes)
             ]
             refused = await answers.execute(self._requests)
-            left = [index for index in left if _is(refused[index], errno.ESRCH)]
-            for index in left:
+            unfound = [index for index, _ in answers.messages if _is(refused[index], errno.ESRCH)]
+            for index in unfound:
                 answers.answers[index] = None
+            return unfound
+
+        left = await delete_some(range(len(ids)))
+        for mark in self._usual_marks:
+            left = await delete_some(left, mark)
+        if left:
+            # An SA with a mark is not found without it, and must not be taken for gone.
+            await self._list_marks()
+            await delete_some([index for index in left if ids[index] in self._marks])
         return tuple(answers.answers)
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
@@ -203,37 +215,37 @@ class SecurityAssociations:
         Args:
             marks_age_s: how old what is known of marks may be. SAs that have one, and came later, are missed.
         """
-        found = await self._ask(ids, decode)
-        missing = [
-            index
-            for index, answer in enumerate(found)
-            if isinstance(answer, Refusal) and answer.errno == errno.ESRCH
-        ]
-        if missing and time.monotonic() - self._marks_listed_s > marks_age_s:
-            await self._list_marks()
-        marked = [index for index in missing if ids[index] in self._marks]
-        again = await self._ask([ids[index] for index in marked], decode)
-        for index, answer in zip(marked, again, strict=True):
-            found[index] = answer
-        return found
 
-    async def _ask(
-        self, ids: Sequence[SaId], decode: Callable[[memoryview, int, int], T | None]
-    ) -> list[T | Refusal]:
         def decode_one(buffer: memoryview, start: int, end: int) -> T | Refusal:
             return decode(buffer, start, end) or Refusal(errno.ESRCH, "")
 
-        requests = [self._request(MessageType.GETSA, sa_id) async for sa_id in paced(ids)]
-        return await self._requests.ask(requests, decode_one)
+        found: dict[int, T | Refusal] = {}
+
+        async def ask(indexes: Sequence[int], mark: Mark | None = None) -> list[int]:
+            """Returns those that were not found."""
+            requests = [self._request(MessageType.GETSA, ids[index], mark) async for index in paced(indexes)]
+            found.update(zip(indexes, await self._requests.ask(requests, decode_one), strict=True))
+            return [index for index in indexes if _is(found[index], errno.ESRCH)]
+
+        missing = await ask(range(len(ids)))
+        for mark in self._usual_marks:
+            missing = await ask(missing, mark)
+        if missing and time.monotonic() - self._marks_listed_s > marks_age_s:
+            await self._list_marks()
+        await ask([index for index in missing if ids[index] in self._marks])
+        return list(found.values())
 
     async def _list_marks(self) -> None:
         request = encode(MessageType.GETSA, UserSaId())
         marks = await self._requests.dump(request, decode_mark, what="cannot list SAs")
         self._marks = dict(marks)
+        usual = Counter(self._marks.values()).most_common(_USUAL_MARKS_MAX)
+        self._usual_marks = tuple(mark for mark, _ in usual)
         self._marks_listed_s = time.monotonic()
 
-    def _request(self, message_type: MessageType, sa_id: SaId) -> bytearray:
-        mark = self._marks.get(sa_id)
+    def _request(self, message_type: MessageType, sa_id: SaId, mark: Mark | None) -> bytearray:
+        """Without a mark, with the one that the SA was listed with."""
+        mark = mark or self._marks.get(sa_id)
         return encode(message_type, sa_identity(sa_id), [] if mark is None else [("XFRMA_MARK", mark)])
 
     def _with_number_limit(self, sa: KernelSa) -> KernelSa:
@@ -241,8 +253,16 @@ class SecurityAssociations:
         return sa if fence is None else msgspec.structs.replace(sa, packet_limit=fence.hard)
 
 
-def _is(answer: Answer, code: int) -> bool:
-    return answer is not None and answer.errno == code
+def _is(answer: object, code: int) -> bool:
+    return isinstance(answer, KernelError | Refusal) and answer.errno == code
+
+
+def _present(found: Sequence[T | Refusal]) -> list[T]:
+    """The SAs among answers. Raises KernelError for any other refusal than that one is not there."""
+    for refusal in found:
+        if isinstance(refusal, Refusal) and refusal.errno != errno.ESRCH:
+            raise refusal.to_error("cannot read SAs")
+    return [sa for sa in found if not isinstance(sa, Refusal)]
 
 
 class _Answers:

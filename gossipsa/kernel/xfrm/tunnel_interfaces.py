@@ -12,18 +12,14 @@ from typing import NamedTuple
 
 from gossipsa.identifiers import IpAddress
 from gossipsa.kernel.backend import SaId
-from gossipsa.kernel.xfrm.messages import encode
 from gossipsa.kernel.xfrm.netlink import HEADER, NLM_F_REQUEST, NetlinkFormatError, split_attributes
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.kernel.xfrm.sa_messages import sa_identity
 from gossipsa.kernel.xfrm.sa_record import decode_usersa_info
 from gossipsa.kernel.xfrm.uapi import (
     IPPROTO_ESP,
     Attribute,
     Mark,
     MarkField,
-    MessageType,
-    UserSaId,
     UserSaInfoField,
     unpack_address,
 )
@@ -113,26 +109,6 @@ def interface_for(
     if interface is not None and not interface.is_up:
         raise NoInterfaceError(f"interface {interface.name}, to which its SAs belong, is down")
     return interface
-
-
-async def find_carriers(xfrm: RequestSocket, ids: Sequence[SaId]) -> list[Carrier]:
-    """Those of these SAs that are there. Raises KernelError."""
-
-    def decode_asked(buffer: memoryview, start: int, end: int) -> Carrier:
-        found = decode_carrier(buffer, start, end)
-        if found is None:
-            raise NetlinkFormatError("the kernel answers with another SA than asked for")
-        return found
-
-    answers = await xfrm.ask([encode(MessageType.GETSA, sa_identity(sa_id)) for sa_id in ids], decode_asked)
-    found = [carrier for carrier in answers if isinstance(carrier, Carrier)]
-    missing = set(ids) - {carrier.id for carrier in found}
-    if missing:
-        # An SA with a mark is found only by its mark, or in a dump.
-        request = encode(MessageType.GETSA, UserSaId())
-        everyone = await xfrm.dump(request, decode_carrier, what="cannot list SAs")
-        found += [carrier for carrier in everyone if carrier.id in missing]
-    return found
 
 
 async def dump_tunnel_interfaces(route: RequestSocket) -> list[TunnelInterface]:

@@ -4,11 +4,13 @@ import os
 import socket
 from collections.abc import Iterator
 from ipaddress import IPv4Address, ip_network
+from unittest import mock
 
 import pytest
 
-from gossipsa.kernel.backend import ClientRoute, OutboundBlock, SaId
+from gossipsa.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
 from gossipsa.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from tests.kernel.rigs import UNDER_TEST, WITH_ESP, XfrmRig, run
 from tests.kernel.samples import CLIENT, GATEWAY, INNER, selector
 from tests.kernel.xfrm.test_real_policies import policies
@@ -167,3 +169,22 @@ async def test_blocks_of_the_release_before_are_ended(real_policy_rig: XfrmRig) 
     async with open_xfrm_kernel(XfrmSettings()) as later:
         await later.unblock_outbound([BLOCK])
     assert sent(real_policy_rig) == [_IPPROTO_UDP]
+
+
+async def test_sas_with_the_mark_of_others_are_found_without_a_listing_of_all(
+    real_rig: XfrmRig, vti: str
+) -> None:
+    install("mark 42")
+    kernel, later = real_rig.kernel, SaId(OUT.spi + 1, CLIENT)
+    assert await kernel.check_routes([ROUTE]) == (None,)
+    run(
+        f"ip xfrm state add src {GATEWAY} dst {CLIENT} proto esp spi {later.spi:#x} reqid 7 mode tunnel "
+        f"aead 'rfc4106(gcm(aes))' 0x{'22' * 20} 128 mark 42"
+    )
+    with mock.patch.object(RequestSocket, "dump", autospec=True, side_effect=RequestSocket.dump) as dump:
+        assert await kernel.check_routes([ClientRoute(INNER, CLIENT, carriers=(later,))]) == (None,)
+        assert await kernel.set_numbers([SetNumbers(id=later, sent=7)]) == (None,)
+        assert [sa.sent for sa in await kernel.sas_of([later])] == [7]
+        assert await kernel.delete_sas([later]) == (None,)
+    assert {call.kwargs["what"] for call in dump.call_args_list} == {"cannot list interfaces"}
+    assert [sa.id for sa in await kernel.sas()] == [OUT]
