@@ -101,7 +101,7 @@ BATCH_MAX: Mapping[type[Effect], int] = {
 Part = tuple[type[Effect], int]
 """One of the parts that an effect of a kind has, counted from 0."""
 
-_TOLD_AT_ONCE_MAX = 256
+TOLD_AT_ONCE_MAX = 256
 """Clients that the IKE daemon is told to answer: they have their traffic already."""
 _TOLD_AFTER_S = 1.0
 """So long that waits for clients that have none yet. A client repeats its requests after seconds."""
@@ -286,7 +286,7 @@ class Installer:
             if is_install:
                 batch_max = self._install_size.take()
             elif (kind, index) == _TELLING:
-                batch_max = _TOLD_AT_ONCE_MAX
+                batch_max = TOLD_AT_ONCE_MAX
                 await self._let_others_pass()
             else:
                 batch_max = BATCH_MAX[kind]

@@ -8,6 +8,8 @@
     python -m tests.bench compiled
 
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
+upkeep: restarts of gossipsa and of charon, a drain and the return, of 200 and 1,000 clients in that lab.
+charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
 takeover: very many clients of a dead gateway, against the same cryptography in one loop.
@@ -15,7 +17,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first two need root. Raw results stay in the directory of results.
+The first four need root. Raw results stay in the directory of results.
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ from sim.mesh.tables import BENCH_SIZES, tables
 from sim.speed import BENCH_SIZES as SPEED_SIZES
 from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
 from sim.speed import speed_table
-from tests.bench import move_or_connect
+from tests.bench import beside_charon, move_or_connect
 from tests.bench.compiled import compiled_table
 from tests.bench.mesh import beside_serf
 from tests.bench.mesh.plan import QUICK, Plan
@@ -45,6 +47,7 @@ from tests.bench.state.measure import RECORDS, RECORDS_MIN
 from tests.bench.state.table import state_table
 from tests.bench.takeover import measure as takeover
 from tests.bench.takeover.table import takeover_table
+from tests.bench.upkeep import upkeep_table
 
 
 def main() -> int:
@@ -94,6 +97,14 @@ def _move(options: argparse.Namespace) -> Iterator[Table]:
     yield move_table(move_or_connect.measure(options.results.resolve()))
 
 
+def _upkeep(options: argparse.Namespace) -> Iterator[Table]:
+    yield upkeep_table(options.results.resolve())
+
+
+def _charon(options: argparse.Namespace) -> Iterator[Table]:
+    yield beside_charon.charon_table(beside_charon.measure(beside_charon.SIZES))
+
+
 def _mesh(options: argparse.Namespace) -> Iterator[Table]:
     plan = QUICK if options.quick else Plan()
     if options.sizes:
@@ -127,6 +138,8 @@ def _simulated_mesh(options: argparse.Namespace) -> Iterator[Table]:
 
 _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "move": _move,
+    "upkeep": _upkeep,
+    "charon": _charon,
     "mesh": _mesh,
     "state": _state,
     "takeover": _takeover,

@@ -185,10 +185,10 @@ async def _kill(
         living = (victim, *living)
     await trio.sleep(1)
     started_at_ns = time.monotonic_ns()
-    cpu_before_s = [_cpu_s(gateway.pid) for gateway in living]
+    cpu_before_s = [cpu_s(gateway.pid) for gateway in living]
     await trio.sleep(_BEFORE_S)
     killed_at_ns = time.monotonic_ns()
-    cpu_killed_s = [_cpu_s(gateway.pid) for gateway in living]
+    cpu_killed_s = [cpu_s(gateway.pid) for gateway in living]
     if is_drain:
         await victim.ask("drain")
     else:
@@ -203,7 +203,7 @@ async def _kill(
         await comes_true(have_moved, _TAKEOVER_TIMEOUT_S + is_drain * clients * _DRAIN_A_CLIENT_S)
         nursery.cancel_scope.cancel()
     moved_at_ns = time.monotonic_ns()
-    cpu_moved_s = [_cpu_s(gateway.pid) for gateway in living]
+    cpu_moved_s = [cpu_s(gateway.pid) for gateway in living]
     await trio.sleep(_AFTER_S)
     ended_at_ns = time.monotonic_ns()
     saw = await _saw(crowd, victim, started_at_ns, killed_at_ns, ended_at_ns)
@@ -282,7 +282,7 @@ async def _demand(holds: Callable[[], Awaitable[bool]], what: str, timeout_s: fl
         raise BenchError(f"waited {timeout_s:.0f} s in vain for {what}")
 
 
-def _cpu_s(pid: int) -> float:
+def cpu_s(pid: int) -> float:
     """User and system time: fields 14 and 15 of proc(5)'s stat, the name before them may hold blanks."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / _TICKS_A_SECOND

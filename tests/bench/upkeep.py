@@ -1,0 +1,39 @@
+"""The `upkeep` table: restarts, a drain and the return of real clients, in one lab run for each number."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from rich.table import Table
+
+from tests.lab import systems
+from tests.lab.scenario_job import run_scenario
+
+_SCENARIOS = ("upkeep_200", "upkeep_1000")
+_TIMEOUT_S = 900.0
+
+
+def upkeep_table(results: Path) -> Table:
+    """Runs the scenarios; their findings and logs stay in `results`.
+
+    Raises:
+        KernelUnavailableError: no lab on this machine.
+        RuntimeError: a client was lost.
+    """
+    table = Table(title="All clients of a gateway, on a real kernel; processor time of three gateways")
+    for heading in ("what", "clients", "took, s", "CPU a client, ms: gossipsa", "charon"):
+        table.add_column(heading, justify="right")
+    for scenario in _SCENARIOS:
+        kept = results / scenario
+        done = run_scenario(scenario, system=systems.own(), results=kept, timeout_s=_TIMEOUT_S)
+        if done.exit_status != 0:
+            raise RuntimeError(f"{scenario} ended with status {done.exit_status}: see {kept}")
+        findings = json.loads((kept / f"{scenario}.json").read_text())
+        clients = findings["clients"]
+        if findings["at_home"] != clients:
+            raise RuntimeError(f"not every client came back: see {kept}")
+        for what, step in findings["steps"].items():
+            costs_ms = (f"{step[daemon] * 1e3 / clients:.1f}" for daemon in ("gossipsa_s", "charon_s"))
+            table.add_row(what, f"{clients:,}", f"{step['took_s']:.1f}", *costs_ms)
+    return table
