@@ -30,6 +30,17 @@ charon {{
             fifo_interface = no
             segment_count = {_SEGMENT_COUNT}
         }}
+        # The kernel files policies by the client's address: else it looks through all for each new one.
+        kernel-netlink {{
+            spdh_thresh {{
+                ipv4 {{
+                    lbits = 0
+                }}
+                ipv6 {{
+                    lbits = 0
+                }}
+            }}
+        }}
     }}
 }}
 """

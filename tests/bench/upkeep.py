@@ -1,4 +1,4 @@
-"""The `upkeep` table: restarts, a drain and the return of real clients, in one lab run for each number."""
+"""The `upkeep` table: very many invented clients on real kernels and charons, one lab run for each number."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from rich.table import Table
 from tests.lab import systems
 from tests.lab.scenario_job import run_scenario
 
-_SCENARIOS = ("upkeep_200", "upkeep_1000")
-_TIMEOUT_S = 900.0
+_SCENARIOS = ("upkeep_1000", "upkeep_10000")
+_TIMEOUT_S = 3_600.0
 
 
 def upkeep_table(results: Path) -> Table:
@@ -19,10 +19,10 @@ def upkeep_table(results: Path) -> Table:
 
     Raises:
         KernelUnavailableError: no lab on this machine.
-        RuntimeError: a client was lost.
+        RuntimeError: a client was lost, or moved for nothing.
     """
-    table = Table(title="All clients of a gateway, on a real kernel; processor time of three gateways")
-    for heading in ("what", "clients", "took, s", "CPU a client, ms: gossipsa", "charon"):
+    table = Table(title="All clients of a gateway, on a real kernel; one emulated processor")
+    for heading in ("what", "clients", "took, s", "CPU a client, ms: gossipsa", "charon", "loop held up, ms"):
         table.add_column(heading, justify="right")
     for scenario in _SCENARIOS:
         kept = results / scenario
@@ -30,10 +30,14 @@ def upkeep_table(results: Path) -> Table:
         if done.exit_status != 0:
             raise RuntimeError(f"{scenario} ended with status {done.exit_status}: see {kept}")
         findings = json.loads((kept / f"{scenario}.json").read_text())
-        clients = findings["clients"]
-        if findings["at_home"] != clients:
-            raise RuntimeError(f"not every client came back: see {kept}")
-        for what, step in findings["steps"].items():
+        steps = findings["steps"]
+        wanted = sum(steps[what]["clients"] for what in ("gateway dies", "drain", "return"))
+        if (findings["at_home"], findings["moves"]) != (findings["clients"], wanted):
+            raise RuntimeError(f"not every client moved as it should: see {kept}")
+        for what, step in steps.items():
+            clients = step["clients"]
             costs_ms = (f"{step[daemon] * 1e3 / clients:.1f}" for daemon in ("gossipsa_s", "charon_s"))
-            table.add_row(what, f"{clients:,}", f"{step['took_s']:.1f}", *costs_ms)
+            table.add_row(
+                what, f"{clients:,}", f"{step['took_s']:.1f}", *costs_ms, f"{step['held_up_ms']:.0f}"
+            )
     return table

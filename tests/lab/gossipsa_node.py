@@ -66,6 +66,8 @@ class GossipsaNode:
         self.configuration = configuration
         self.log = configuration.parent / "gossipsa.log"
         self.profile = configuration.parent / "gossipsa.prof"
+        self.python: tuple[str, ...] = ()
+        """A module that runs gossipsa as `python` would, and measures it."""
         self._ha_socket = socket_in(gateway.name, _ha_socket)
         self._process: Fork | subprocess.Popen[bytes] | None = None
 
@@ -77,10 +79,13 @@ class GossipsaNode:
         """Start the daemon, for the first time or again, and return at once."""
         words = ["run", "--config", str(self.configuration), *options]
         if PROFILE_ENVIRONMENT_NAME not in os.environ:
+            module, *arguments = (
+                (*self.python, "-m", "gossipsa", *words) if self.python else ("gossipsa", *words)
+            )
             self._process = fork_module(
                 self.gateway.name,
-                "gossipsa",
-                words,
+                module,
+                arguments,
                 environment=self._environment,
                 output=self.log,
                 passed=self._ha_socket.fileno(),

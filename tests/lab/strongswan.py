@@ -204,6 +204,14 @@ def gateway_charon(
             }}
         }}
         kernel-netlink {{
+            spdh_thresh {{
+                ipv4 {{
+                    lbits = 0
+                }}
+                ipv6 {{
+                    lbits = 0
+                }}
+            }}
             roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.

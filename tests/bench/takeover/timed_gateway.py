@@ -24,13 +24,17 @@ _WORD = "held-up"
 
 class _Steps(trio.abc.Instrument):
     def __init__(self) -> None:
-        self._begun_ns = 0
+        self._begun_ns = self._cpu_ns = 0
 
     def before_task_step(self, task: trio.lowlevel.Task) -> None:
-        self._begun_ns = time.thread_time_ns()
+        self._begun_ns, self._cpu_ns = time.monotonic_ns(), time.thread_time_ns()
 
     def after_task_step(self, task: trio.lowlevel.Task) -> None:
-        took_ns = time.thread_time_ns() - self._begun_ns
+        lasted_ns = time.monotonic_ns() - self._begun_ns
+        if lasted_ns < _WORTH_TELLING_NS:
+            return
+        # The processor's clock of user-mode Linux jumps now and then.
+        took_ns = min(lasted_ns, time.thread_time_ns() - self._cpu_ns)
         if took_ns >= _WORTH_TELLING_NS:
             # In one piece: the log goes to the same file.
             os.write(sys.stdout.fileno(), f"{_WORD} {time.monotonic_ns()} {took_ns} {task.name}\n".encode())

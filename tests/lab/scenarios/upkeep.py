@@ -1,95 +1,127 @@
-"""What else is done with all clients of a gateway at once, and what each of them costs then."""
+"""What is done with all clients of a gateway at once, and what each of them costs then."""
 
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from gossipsa.config import admin_socket_of
+from gossipsa.daemon.admin_client import ask_daemon
+from tests.bench.takeover import timed_gateway
+from tests.lab import topology
+from tests.lab.crowd import Crowd
 from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
 
-_TIMEOUT_S = 600.0
-_LOOK_S = 0.2
-_HOME = "a"
-
-
-def upkeep_200(results: Path) -> dict[str, Any]:
-    """Time a restart of gossipsa, one of charon, a drain and the return of 200 idle clients."""
-    return _keep_up(results, clients=200)
+_TIMEOUT_S = 900.0
+_LOOK_S = 0.5
+_NEVER_MS = 3_600_000
+"""Until keys are replaced: that would be counted with the next step, and invented clients cannot do it."""
 
 
 def upkeep_1000(results: Path) -> dict[str, Any]:
-    """The same with 1,000."""
+    """Time a takeover of 1,000 invented clients, restarts of gossipsa and charon, a drain and the return."""
     return _keep_up(results, clients=1_000)
 
 
-def _restart_gossipsa(lab: Laboratory) -> None:
-    lab.nodes[_HOME].kill()
-    lab.nodes[_HOME].start()
+def upkeep_10000(results: Path) -> dict[str, Any]:
+    """The same with 10,000: it needs `--timeout-s 3600`."""
+    return _keep_up(results, clients=10_000)
 
 
-def _restart_charon(lab: Laboratory) -> None:
-    lab.gateways[_HOME].kill()
-    lab.gateways[_HOME].start()
-    lab.gateways[_HOME].wait_ready()
+def _cut_power(lab: Laboratory, name: str) -> None:
+    lab.power_cut(name)
 
 
-def _drain(lab: Laboratory) -> None:
-    lab.nodes[_HOME].command("drain", timeout_s=_TIMEOUT_S).check_returncode()
+def _restart_gossipsa(lab: Laboratory, name: str) -> None:
+    lab.nodes[name].kill()
+    lab.nodes[name].start()
 
 
-def _undrain(lab: Laboratory) -> None:
-    lab.nodes[_HOME].command("undrain", timeout_s=_TIMEOUT_S).check_returncode()
+def _restart_charon(lab: Laboratory, name: str) -> None:
+    lab.gateways[name].kill()
+    lab.gateways[name].start()
+    lab.gateways[name].wait_ready()
 
 
-_STEPS: tuple[tuple[str, Callable[[Laboratory], None], str], ...] = (
-    ("gossipsa restarts", _restart_gossipsa, "client-adopted"),
-    ("charon restarts", _restart_charon, "client-restored"),
-    ("drain", _drain, "client-activated"),
-    ("return", _undrain, "client-activated"),
+def _drain(lab: Laboratory, name: str) -> None:
+    lab.nodes[name].command("drain", timeout_s=_TIMEOUT_S).check_returncode()
+
+
+def _bring_home_back(lab: Laboratory, _: str) -> None:
+    topology.mend(topology.GATEWAY["a"])
+    lab.nodes["a"].start()
+
+
+Begin = Callable[[Laboratory, str], None]
+_STEPS: tuple[tuple[str, str, Begin, str], ...] = (
+    ("gateway dies", "a", _cut_power, "client-activated"),
+    ("gossipsa restarts", "b", _restart_gossipsa, "client-adopted"),
+    ("charon restarts", "b", _restart_charon, "client-restored"),
+    ("drain", "b", _drain, "client-activated"),
+    ("return", "c", _bring_home_back, "client-activated"),
 )
-"""Each with the event that tells of one client."""
+"""Each with the gateway that it meets, and the event that tells of one client."""
 
 
 def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
-    with Laboratory(results, clients=clients, bystanders=1) as lab:
+    with (
+        Laboratory(results, clients=0, bystanders=0) as lab,
+        Crowd(clients, of=topology.GATEWAY["a"]) as crowd,
+    ):
         lab.start_gateways()
-        # New keys would be counted with the next step.
-        lab.start_gossipsa(return_after_ms=1_000, return_interval_ms=10, rekey_delay_ms=3_600_000)
-        lab.connect_bystanders()
-        lab.connect_clients()
-        before = lab.client_statuses()
+        lab.gateways["a"].kill()
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000, return_interval_ms=10)
+        for name in "bc":
+            lab.nodes[name].python = timed_gateway.PYTHON[2:]
+            lab.nodes[name].replace()
+        crowd.connect(lab.nodes["a"])
         steps = {}
-        for what, begin, event in _STEPS:
-            lab.wait_replicated(copies=1)
-            steps[what] = _measure(lab, begin, event)
+        for what, name, begin, event in _STEPS:
+            count = crowd.gateways()[name]
+            if what != "return":
+                _await_copies(lab, name, count)
+            steps[what] = _measure(lab, name, begin, event, count)
             lab.timeline.note("lab", f"{what}: {steps[what]}")
-        serving = lab.gateways_serving()
-        return {
-            "clients": clients,
-            "steps": steps,
-            "at_home": sum(serving.get(name) == _HOME for name in before),
-        }
+        return {"clients": clients, "steps": steps, "at_home": crowd.gateways()["a"], "moves": crowd.moves()}
 
 
-def _measure(lab: Laboratory, begin: Callable[[Laboratory], None], event: str) -> dict[str, float]:
-    def count() -> int:
+def _await_copies(lab: Laboratory, name: str, count: int) -> None:
+    copies = sum(node.running() for node in lab.nodes.values()) - 1
+    admin = admin_socket_of(lab.nodes[name].configuration)
+    wait_until(
+        lambda: ask_daemon(admin, {"op": "summary"})["copies"].get(str(copies), 0) >= count,
+        timeout_s=_TIMEOUT_S,
+        what=f"copies of {count} clients",
+        interval_s=_LOOK_S,
+    )
+
+
+def _measure(lab: Laboratory, name: str, begin: Begin, event: str, count: int) -> dict[str, float]:
+    """Processor time is that of the two real gateways."""
+
+    def logged() -> int:
         return sum(node.count_logged(event) for node in lab.nodes.values())
 
     def pids() -> dict[str, int | None]:
-        home = {"gossipsa": lab.nodes[_HOME].pid, "charon": lab.gateways[_HOME].pid}
-        return {f"{daemon} of {_HOME}": pid for daemon, pid in home.items()}
+        return {f"gossipsa of {name}": lab.nodes[name].pid, f"charon of {name}": lab.gateways[name].pid}
 
-    wanted, began_s = count() + len(lab.clients), time.monotonic()
+    wanted, began_ns = logged() + count, time.monotonic_ns()
     before_s, pids_before = lab.cpu_seconds(), pids()
-    begin(lab)
-    wait_until(lambda: count() >= wanted, timeout_s=_TIMEOUT_S, what=f"{event} of all", interval_s=_LOOK_S)
-    took_s, now_s = time.monotonic() - began_s, lab.cpu_seconds()
-    before_s |= {name: 0.0 for name, pid in pids().items() if pid != pids_before[name]}
+    begin(lab, name)
+    wait_until(lambda: logged() >= wanted, timeout_s=_TIMEOUT_S, what=f"{event} of all", interval_s=_LOOK_S)
+    ended_ns, now_s = time.monotonic_ns(), lab.cpu_seconds()
+    before_s |= {process: 0.0 for process, pid in pids().items() if pid != pids_before[process]}
     used_s = {
-        f"{daemon}_s": sum(
-            now_s[f"{daemon} of {name}"] - before_s[f"{daemon} of {name}"] for name in lab.nodes
-        )
+        f"{daemon}_s": sum(now_s[f"{daemon} of {each}"] - before_s[f"{daemon} of {each}"] for each in "bc")
         for daemon in ("gossipsa", "charon")
     }
-    return {name: round(seconds, 2) for name, seconds in {"took_s": took_s, **used_s}.items()}
+    steps_ms = (
+        timed_gateway.steps_ms(lab.nodes[each].log, since_ns=began_ns, until_ns=ended_ns) for each in "bc"
+    )
+    found = {
+        "took_s": (ended_ns - began_ns) / 1e9,
+        "held_up_ms": max(max(each, default=0) for each in steps_ms),
+        **used_s,
+    }
+    return {"clients": count, **{figure: round(value, 2) for figure, value in found.items()}}

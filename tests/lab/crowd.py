@@ -1,0 +1,122 @@
+"""Very many clients, invented as in the demo: real ones would have the lab's one processor to themselves.
+
+Their gateway has its kernel in memory. They answer what they are asked, and send nothing else.
+"""
+
+import base64
+import os
+import socket
+import threading
+from collections import Counter
+from ipaddress import IPv4Address, ip_network
+from types import TracebackType
+
+from msgspec.structs import replace
+
+from examples.demo.client import Client
+from examples.demo.client_states import invent_client
+from gossipsa.config import admin_socket_of
+from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
+from gossipsa.ikev2.header import NON_ESP_MARKER
+from gossipsa.ikev2.nat_detection import NatCondition
+from gossipsa.ikev2.registry import EncryptionTransform
+from gossipsa.ipsec.security_association import ClientState, Identity
+from gossipsa.wire.codec import encode
+from tests.lab import strongswan, topology
+from tests.lab.gossipsa_node import GossipsaNode
+from tests.lab.namespaces import socket_in
+from tests.lab.waiting import wait_until
+
+_CLIENTS_AT = Endpoint(IPv4Address(topology.CLIENT.address), 14_500)
+_IN_MEMORY = """[ike]
+daemon = "none"
+addresses = ["{address}"]
+
+[kernel]
+backend = "memory"
+
+"""
+_ID_FQDN = 2
+_ANY_NAT = 1 << 0
+_SO_RCVBUFFORCE = 33
+_BUFFER_BYTES = 16 << 20
+
+
+class Crowd:
+    """Clients of one gateway, behind one NAT. They answer until the block ends."""
+
+    def __init__(self, count: int, *, of: topology.Gateway) -> None:
+        self._states = [_invent(index, of) for index in range(count)]
+        self._clients = {
+            state.ike_sa.spis.initiator: Client(client=client, state=state) for client, state in self._states
+        }
+        self._udp = socket_in(topology.CLIENT.name, _open)
+        self._thread = threading.Thread(target=self._answer, daemon=True)
+
+    def __enter__(self) -> "Crowd":
+        self._thread.start()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._udp.close()
+
+    def connect(self, node: GossipsaNode) -> None:
+        """Have their gateway's daemon begin anew, with its kernel in memory and with these clients."""
+        text = node.configuration.read_text()
+        ike = text[text.index("[ike]") : text.index("[admin]")]
+        in_memory = _IN_MEMORY.format(address=node.gateway.address)
+        node.stop()
+        node.configuration.write_text(text.replace(ike, in_memory))
+        node.start()
+        wait_until(node.sees_all_members, timeout_s=30, what="the crowd's gateway to see the mesh")
+        admin = admin_socket_of(node.configuration)
+        for client, state in self._states:
+            encoded = base64.b64encode(encode(state)).decode()
+            ask_daemon(admin, {"op": "offer", "client": client.hex(), "state": encoded})
+
+    def gateways(self) -> Counter[str]:
+        """How many of them use which."""
+        return Counter(topology.GATEWAY_AT[str(each.gateway.address)].name for each in self._clients.values())
+
+    def moves(self) -> int:
+        """How often one of them has moved."""
+        return sum(len(each.moves) for each in self._clients.values())
+
+    def _answer(self) -> None:
+        spi = slice(len(NON_ESP_MARKER), len(NON_ESP_MARKER) + IKE_SPI_BYTES)
+        while True:
+            data, (host, port) = self._udp.recvfrom(2_048)
+            client = self._clients.get(data[spi])
+            answer = client and client.receive(data, source=Endpoint(IPv4Address(host), port), now_ns=0)
+            if answer:
+                self._udp.sendto(answer.data, (host, port))
+
+
+def _open() -> socket.socket:
+    udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
+    udp.bind((str(_CLIENTS_AT.address), _CLIENTS_AT.port))
+    return udp
+
+
+def _invent(index: int, gateway: topology.Gateway) -> tuple[ClientId, ClientState]:
+    """One that the lab's charons could have negotiated."""
+    there = Endpoint(IPv4Address(gateway.address), 4500)
+    client, state = invent_client(index=index, client=_CLIENTS_AT, gateway=there, draw=os.urandom)
+    ike_sa = replace(
+        state.ike_sa,
+        connection=strongswan.CONNECTION,
+        local_identity=Identity(type=_ID_FQDN, data=strongswan.GATEWAY_ID.encode()),
+        conditions=_ANY_NAT | int(NatCondition.CLIENT_BEHIND_NAT),
+    )
+    (child,), inner = state.children, ip_network(topology.INNER_NETWORK)
+    child = replace(
+        child,
+        name=strongswan.CHILD,
+        encryption=EncryptionTransform.AES_GCM_16,
+        local_selectors=(replace(child.local_selectors[0], start=inner[0], end=inner[-1]),),
+    )
+    return client, ClientState(ike_sas=(ike_sa,), children=(child,))
