@@ -5,7 +5,7 @@ Bounded in both: an operator asks what happened just now, and to whom. The event
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Iterator
 from itertools import islice
 
@@ -49,7 +49,7 @@ class History:
         self._own = own
         self._number = 0
         self._events: deque[_Entry] = deque(maxlen=EVENTS_MAX)
-        self._clients: dict[ClientId, _Past] = {}
+        self._clients: OrderedDict[ClientId, _Past] = OrderedDict()
         """Whom something happened to last comes last."""
 
     def __contains__(self, client: object) -> bool:
@@ -72,7 +72,7 @@ class History:
         past.entries = (*past.entries[1 - _EVENTS_A_CLIENT_MAX :], entry)
         self._clients[report.client] = past
         if len(self._clients) > CLIENTS_MAX:
-            del self._clients[next(iter(self._clients))]
+            self._clients.popitem(last=False)
 
     def names_of(self, client: ClientId) -> tuple[str, ...]:
         """Identity, virtual addresses and address of a client to which something happened."""

@@ -85,13 +85,13 @@ WAITING_MAX = 131_072
 # its batch.
 BATCH_MAX: Mapping[type[Effect], int] = {
     ActivateClient: 64,
-    UnblockClient: 1024,
+    UnblockClient: 256,
     RestoreClient: 5,
     RemoveClient: 256,
     MoveNumbers: 256,
     CloseWindow: 256,
-    RouteClient: 1024,
-    RouteAnew: 1024,
+    RouteClient: 256,
+    RouteAnew: 256,
     RekeyChild: 64,
     RekeyIkeSa: 8,
     RekeyUnknownChildren: 8,

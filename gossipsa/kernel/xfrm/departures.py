@@ -11,6 +11,7 @@ from __future__ import annotations
 import errno
 import time
 from collections.abc import Iterable, Sequence
+from itertools import islice
 
 import trio
 
@@ -34,6 +35,8 @@ from gossipsa.kernel.xfrm.uapi import Selector
 GUARDED_S = 300.0
 """Longer than routing daemons take to notice that a neighbour is gone."""
 _LOOK_S = 10.0
+_ENDED_AT_ONCE = 128
+"""Some 3 ms of work; the socket lets others have a turn after so many."""
 
 
 class Departures:
@@ -88,10 +91,14 @@ class Departures:
 
     async def end_old(self, *, now_s: float) -> None:
         """Delete those whose time is over. Raises KernelError."""
-        over = [selector for selector, since_s in self._since_s.items() if now_s - since_s >= GUARDED_S]
-        for selector in over:
-            del self._since_s[selector]
-        await self._xfrm.execute([encode_unblock(selector, interface_id=0) for selector in over])
+        while over := [
+            selector
+            for selector, since_s in islice(self._since_s.items(), _ENDED_AT_ONCE)
+            if now_s - since_s >= GUARDED_S
+        ]:
+            for selector in over:
+                del self._since_s[selector]
+            await self._xfrm.execute([encode_unblock(selector, interface_id=0) for selector in over])
 
     async def run(self) -> None:
         """Delete each when its time is over, until cancelled."""
