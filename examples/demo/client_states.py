@@ -31,7 +31,7 @@ ESP_SUITES = (
 
 _NONCE_BYTES = 32
 _SHARED_SECRET_BYTES = 32
-_SPI_RESERVED = 256  # RFC 4303 section 2.1: SPIs 1 to 255 are reserved.
+_INDEXES = 1 << 16
 _ID_FQDN = 2  # RFC 7296 section 3.5
 
 
@@ -75,8 +75,8 @@ def invent_client(
     child = ChildSa(
         ike_spis=spis,
         name="demo",
-        inbound_spi=_draw_spi(draw),
-        outbound_spi=_draw_spi(draw),
+        inbound_spi=_draw_spi(index, draw),
+        outbound_spi=_draw_spi(index, draw),
         mode=IpsecMode.TUNNEL,
         encryption=encryption,
         encryption_key_bits=key_bits,
@@ -92,8 +92,11 @@ def invent_client(
     return ClientId(draw(CLIENT_ID_BYTES)), ClientState(ike_sas=(ike_sa,), children=(child,))
 
 
-def _draw_spi(draw: Draw) -> int:
-    return _SPI_RESERVED + int.from_bytes(draw(4), "big") % (2**32 - _SPI_RESERVED)
+def _draw_spi(index: int, draw: Draw) -> int:
+    """Ends in the index: of ten thousand random ones, two are the same in one run of a hundred."""
+    # Never 0 above it: RFC 4303 section 2.1 reserves SPIs up to 255.
+    high = 1 + int.from_bytes(draw(4), "big") % (2**32 // _INDEXES - 1)
+    return high * _INDEXES + index % _INDEXES
 
 
 def _selector(start: IPv4Address, end: IPv4Address) -> TrafficSelector:
