@@ -616,6 +616,7 @@ class Clients:
         for client in self.fitness.take_able():
             self._takeovers.try_again(client, now_ns=now_ns)
         self._movability.finish(now_ns=now_ns)
+        self._addresses.finish()
         self._announcer.flush(now_ns=now_ns)
         # What the IKE daemon is about to ask, or to get, decides what it can be told.
         for effect in self._outbox.effects:

@@ -13,7 +13,7 @@ from typing import Protocol
 import trio
 
 from gossipsa.core.effects import Effect
-from gossipsa.core.inputs import FrameReceived, Input, TimerDue
+from gossipsa.core.inputs import CountersRead, FrameReceived, Input, TimerDue
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.collector import collect_young
 from gossipsa.daemon.gathered_inputs import GatheredInputs
@@ -32,7 +32,7 @@ _DATAGRAMS_NS = 3_000_000
 _PROMPT_NS = 5_000_000
 """A timer that is no later than this was not held up by work."""
 _COLLECTED_AFTER_NS = 30_000_000
-"""Of work: what that leaves behind is looked at in a millisecond."""
+"""Of work: what that leaves behind is looked at in a few milliseconds."""
 
 
 class Core(Protocol):
@@ -107,6 +107,7 @@ class RunLoop:
             worked_ns += self._clock_ns() - begun_ns
             if worked_ns >= _COLLECTED_AFTER_NS:
                 worked_ns = 0
+                await trio.lowlevel.checkpoint()
                 collect_young()
 
     async def _catch_up(self, *, is_late: bool) -> None:
@@ -115,9 +116,9 @@ class RunLoop:
         So a gateway that has more to do than it can finds that it is late itself, and blames nobody. Where
         all have too little CPU, each one that is taken for dead makes more work for the others.
         """
+        await trio.lowlevel.checkpoint()
         if is_late:
             # What arrived lies in sockets: one checkpoint wakes their readers, at the next they have run.
-            await trio.lowlevel.checkpoint()
             await trio.lowlevel.checkpoint()
         left = self.waiting()
         while left > 0 and self._is_due():
@@ -156,7 +157,7 @@ class RunLoop:
         return handled
 
     def _take_some(self) -> list[Input]:
-        """The next inputs that wait, as many as go into one run of the core: of long frames, one alone."""
+        """The next inputs that wait, as many as go into one run of the core: of long ones, one alone."""
         events: list[Input] = []
         while len(events) < _RUN_MAX:
             if not self._at_once:
@@ -167,7 +168,7 @@ class RunLoop:
             event = self._at_once.popleft()
             if isinstance(event, GatheredInputs):
                 self._at_once.extendleft(reversed(event.inputs))
-            elif not isinstance(event, FrameReceived) or len(event.data) <= _SHORT_FRAME_BYTES:
+            elif not _is_long(event):
                 events.append(event)
             elif events:
                 self._at_once.appendleft(event)
@@ -205,3 +206,10 @@ class RunLoop:
         if not self._deadline_known:
             self._deadline_ns, self._deadline_known = self._core.next_deadline_ns(), True
         return self._deadline_ns
+
+
+def _is_long(event: Input) -> bool:
+    """True for one that is about many clients."""
+    if isinstance(event, FrameReceived):
+        return len(event.data) > _SHORT_FRAME_BYTES
+    return isinstance(event, CountersRead) and len(event.counters) > _RUN_MAX

@@ -79,12 +79,16 @@ class AddressBook(Part):
                 # Whoever was to take its clients over has done so, or given up.
                 self._forget(name)
         self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
-        for client, is_here in self._replicator.take_away_news():
-            self._note(client, is_here=is_here)
+        self.finish()
         for name, home in self._homes.items():
             if not home.is_current and self._peers.is_alive(name):
                 self._tell_home(name, home, now_ns)
             home.added.clear()
+
+    def finish(self) -> None:
+        """Ends a run of the core: a thousand clients may come in a second."""
+        for client, is_here in self._replicator.take_away_news():
+            self._note(client, is_here=is_here)
 
     def _note(self, client: ClientId, *, is_here: bool) -> None:
         """A client of another gateway's pools came, changed or went."""

@@ -185,8 +185,9 @@ class LatelyRead:
         """Its record is here no more."""
         self._records.pop(client, None)
 
-    def clear(self) -> None:
-        self._records.clear()
+    def forget_oldest(self, count: int) -> None:
+        for _ in range(min(count, len(self._records))):
+            self._records.popitem(last=False)
 
 
 class Packer:

@@ -23,6 +23,8 @@ OWNER_PARTS_MAX = PARTS_MAX * 3 // 4
 the replicas of one with very many clients have to keep them all."""
 _LATELY_READ_MAX = 2_048
 """Some 6 kB each. So many are between another taker's claim and its first copy, when very many move."""
+_FORGOTTEN_AT_ONCE = 512
+"""To free so many takes some 4 ms."""
 
 
 def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
@@ -65,7 +67,7 @@ class RecordStore:
 
     def forget_read(self) -> None:
         """Nothing moves: records stay packed, until they are asked for again."""
-        self._lately_read.clear()
+        self._lately_read.forget_oldest(_FORGOTTEN_AT_ONCE)
 
     def peek(self, client: ClientId) -> PackedRecord | None:
         """What is known of a record without looking into it. Not to be changed."""

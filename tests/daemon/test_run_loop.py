@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import gc
+import weakref
 from collections.abc import Callable, Sequence
 
 import pytest
@@ -7,12 +9,21 @@ import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
 from gossipsa.core.effects import Effect, Report
-from gossipsa.core.inputs import DatagramReceived, FrameReceived, Input, LeaveRequested, Started, TimerDue
+from gossipsa.core.inputs import (
+    CountersRead,
+    DatagramReceived,
+    FrameReceived,
+    Input,
+    LeaveRequested,
+    Started,
+    TimerDue,
+)
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.security_association import SaCounters
 from tests.daemon.loopback import HERE
 
 NS_PER_S = 1_000_000_000
@@ -166,6 +177,45 @@ async def test_slow_core_lets_others_have_their_turn(nursery: trio.Nursery) -> N
         turns += 1
 
     assert turns >= core.runs == 7
+
+
+@pytest.mark.parametrize(("clients", "runs"), [(1, 1), (256, 3)])
+async def test_counters_of_many_clients_have_a_run_of_their_own(
+    nursery: trio.Nursery, clients: int, runs: int
+) -> None:
+    core = ScriptedCore()
+    loop = RunLoop(core, unread=_unread(), carry_out=_nothing, clock_ns=lambda: 0)
+    counters = (SaCounters(outbound_spi=1, inbound_spi=2, sent=3, received=4),) * clients
+    for _ in range(3):
+        loop.inputs.send_nowait(CountersRead(counters=counters))
+    nursery.start_soon(loop.run)
+    await wait_all_tasks_blocked()
+
+    assert (len(core.fed), core.runs) == (3, runs)
+
+
+async def test_young_cycles_go_after_long_work_though_the_collector_sees_no_reason(
+    nursery: trio.Nursery,
+) -> None:
+    core, now_ns, gone = ScriptedCore(), 0, []
+
+    def leave_a_cycle(event: Input) -> None:
+        nonlocal now_ns
+        now_ns += NS_PER_S
+        cycle = ScriptedCore()
+        cycle.fed.append(cycle)
+        weakref.finalize(cycle, gone.append, event)
+
+    core.on_input = leave_a_cycle
+    loop = RunLoop(core, unread=_unread(), carry_out=_nothing, clock_ns=lambda: now_ns)
+    gc.disable()
+    try:
+        nursery.start_soon(loop.run)
+        await loop.inputs.send(Started())
+        await wait_all_tasks_blocked()
+        assert gone == [Started()]
+    finally:
+        gc.enable()
 
 
 async def test_answers_that_lie_ready_are_heard_before_anybody_is_blamed(nursery: trio.Nursery) -> None:
