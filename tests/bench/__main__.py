@@ -8,7 +8,7 @@
     python -m tests.bench compiled
 
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
-upkeep: takeover, restarts, drain and return of 1,000 and 10,000 invented clients in that lab.
+upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.

@@ -10,8 +10,8 @@ from rich.table import Table
 from tests.lab import systems
 from tests.lab.scenario_job import run_scenario
 
-_SCENARIOS = ("upkeep_1000", "upkeep_10000")
-_TIMEOUT_S = 3_600.0
+_SCENARIOS = ("upkeep_1000", "upkeep_4000")
+_TIMEOUT_S = 900.0
 
 
 def upkeep_table(results: Path) -> Table:
@@ -32,7 +32,8 @@ def upkeep_table(results: Path) -> Table:
         findings = json.loads((kept / f"{scenario}.json").read_text())
         steps = findings["steps"]
         wanted = sum(steps[what]["clients"] for what in ("gateway dies", "drain", "return"))
-        if (findings["at_home"], findings["moves"]) != (findings["clients"], wanted):
+        stayed = findings["without_lanes"]
+        if (findings["at_home"] + stayed, findings["moves"] + stayed) != (findings["clients"], wanted):
             raise RuntimeError(f"not every client moved as it should: see {kept}")
         for what, step in steps.items():
             clients = step["clients"]

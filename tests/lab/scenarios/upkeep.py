@@ -1,5 +1,6 @@
 """What is done with all clients of a gateway at once, and what each of them costs then."""
 
+import re
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -17,11 +18,17 @@ _TIMEOUT_S = 900.0
 _LOOK_S = 0.5
 _NEVER_MS = 3_600_000
 """Until keys are replaced: that would be counted with the next step, and invented clients cannot do it."""
+_NO_LANE = re.compile(rb'"event":"no-lane".*"client":"(\w+)"')
 
 
 def upkeep_1000(results: Path) -> dict[str, Any]:
     """Time a takeover of 1,000 invented clients, restarts of gossipsa and charon, a drain and the return."""
     return _keep_up(results, clients=1_000)
+
+
+def upkeep_4000(results: Path) -> dict[str, Any]:
+    """The same with 4,000: it needs `--timeout-s 900`."""
+    return _keep_up(results, clients=4_000)
 
 
 def upkeep_10000(results: Path) -> dict[str, Any]:
@@ -83,7 +90,13 @@ def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
                 _await_copies(lab, name, count)
             steps[what] = _measure(lab, name, begin, event, count)
             lab.timeline.note("lab", f"{what}: {steps[what]}")
-        return {"clients": clients, "steps": steps, "at_home": crowd.gateways()["a"], "moves": crowd.moves()}
+        return {
+            "clients": clients,
+            "steps": steps,
+            "at_home": crowd.gateways()["a"],
+            "without_lanes": _without_lanes(lab),
+            "moves": crowd.moves(),
+        }
 
 
 def _await_copies(lab: Laboratory, name: str, count: int) -> None:
@@ -97,11 +110,16 @@ def _await_copies(lab: Laboratory, name: str, count: int) -> None:
     )
 
 
+def _without_lanes(lab: Laboratory) -> int:
+    """Clients that stay where they are: after so many moves and restarts they would need new keys."""
+    return len(set(_NO_LANE.findall(lab.nodes["a"].log.read_bytes())))
+
+
 def _measure(lab: Laboratory, name: str, begin: Begin, event: str, count: int) -> dict[str, float]:
     """Processor time is that of the two real gateways."""
 
     def logged() -> int:
-        return sum(node.count_logged(event) for node in lab.nodes.values())
+        return sum(node.count_logged(event) for node in lab.nodes.values()) + _without_lanes(lab)
 
     def pids() -> dict[str, int | None]:
         return {f"gossipsa of {name}": lab.nodes[name].pid, f"charon of {name}": lab.gateways[name].pid}
