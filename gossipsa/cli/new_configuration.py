@@ -8,7 +8,7 @@ from pathlib import Path
 from gossipsa.diagnosis.charon_facts import VICI_PATHS, CharonFacts
 from gossipsa.diagnosis.interfaces import InterfaceAddress
 from gossipsa.identifiers import Endpoint
-from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, IKE_SA_TABLE_SIZE
+from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, IKE_SA_TABLE_SIZE, POLICY_HASHING
 
 SEEDS_LINE = "seeds = []"
 _HA = "charon.plugins.ha"
@@ -32,14 +32,7 @@ charon {{
         }}
         # The kernel files policies by the client's address: else it looks through all for each new one.
         kernel-netlink {{
-            spdh_thresh {{
-                ipv4 {{
-                    lbits = 0
-                }}
-                ipv6 {{
-                    lbits = 0
-                }}
-            }}
+{POLICY_HASHING}
         }}
     }}
 }}

@@ -16,6 +16,16 @@ HA_LOCAL = Endpoint(address=IPv4Address("127.0.0.1"), port=HA_PORT)
 HA_REMOTE = Endpoint(address=IPv4Address("127.0.0.2"), port=HA_PORT)
 IKE_SA_TABLE_SIZE = 4_096
 """What is advised for charon.ikesa_table_size."""
+POLICY_HASHING = """\
+            spdh_thresh {
+                ipv4 {
+                    lbits = 0
+                }
+                ipv6 {
+                    lbits = 0
+                }
+            }"""
+"""What is advised in charon.plugins.kernel-netlink, as it stands there."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from gossipsa.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING
 from tests.lab import topology
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.client_kind import Authentication, ClientKind
@@ -204,14 +205,7 @@ def gateway_charon(
             }}
         }}
         kernel-netlink {{
-            spdh_thresh {{
-                ipv4 {{
-                    lbits = 0
-                }}
-                ipv6 {{
-                    lbits = 0
-                }}
-            }}
+{POLICY_HASHING}
             roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
@@ -359,7 +353,7 @@ charon {{
     load = {plugins}
     threads = 16
     reuse_ikesa = no
-    ikesa_table_size = 4096
+    ikesa_table_size = {IKE_SA_TABLE_SIZE}
     # Every client of the lab comes from one address at the same time.
     dos_protection = no
     {daemon}
