@@ -1,6 +1,6 @@
 """The `charon` table: very many clients put into a stock charon, found there again, and taken out.
 
-The `takeover` table has no IKE daemon, and the lab's one emulated processor has no time for so many. Here the
+The `takeover` table has no IKE daemon, and the `upkeep` table has one emulated processor. Here the
 adapter works on a real charon, in the batches of the daemon. The clients are invented, and have no CHILD_SAs:
 without ESP in the kernel charon would keep those in lists of its own, and these would be what is measured.
 """
