@@ -6,7 +6,7 @@ Datagrams go before all else: others wait for an answer, and take a gateway for 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
 from typing import Protocol
 
@@ -22,8 +22,11 @@ from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 INPUTS_MAX = 4096
 """Inputs that wait. Their sources wait when it is full."""
 
-_RUN_MAX = 16
-"""Inputs that the core takes in one run: of clients that move these are some 5 ms of work."""
+_RUN_MIN = 16
+"""Inputs that the core takes in one run, if they wait: of clients that move these are some 5 ms of work."""
+_RUN_MAX = 128
+_RUN_NS = 1_500_000
+"""It takes more for so long: to end a run costs as much as a dozen message IDs that changed."""
 _SHORT_FRAME_BYTES = 512
 """Acknowledgements, or news of a few clients: less work than a run of their own."""
 _TURN_NS = 6_000_000
@@ -38,7 +41,7 @@ _COLLECTED_AFTER_NS = 30_000_000
 class Core(Protocol):
     """The part of `gossipsa.core.gateway.Gateway` that the loop drives."""
 
-    def handle_all(self, events: Sequence[Input], *, now_ns: int) -> tuple[Effect, ...]: ...
+    def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]: ...
 
     def next_deadline_ns(self) -> int | None: ...
 
@@ -70,6 +73,8 @@ class RunLoop:
         self._clock_ns = clock_ns
         self.inputs, self._arrivals = trio.open_memory_channel[Input](INPUTS_MAX)
         self._at_once: deque[Input] = deque()
+        self._taken = 0
+        """Counts inputs."""
         self._deadline_ns: int | None = None
         self._deadline_known = False
         self._sleep: trio.CancelScope | None = None
@@ -145,37 +150,41 @@ class RunLoop:
             How many inputs it took.
         """
         begun_ns = self._clock_ns()
-        handled = 0
+        taken = self._taken
         while self._unread and self._clock_ns() - begun_ns < _DATAGRAMS_NS:
             self._read()
-            handled += 1
-        while events := self._take_some():
-            self._step(events)
-            handled += len(events)
+            self._taken += 1
+        while (first := self._peek()) is not None:
+            self._step(self._take_run(first))
             if self._clock_ns() - begun_ns >= _TURN_NS:
                 break
-        return handled
+        return self._taken - taken
 
-    def _take_some(self) -> list[Input]:
-        """The next inputs that wait, as many as go into one run of the core: of long ones, one alone."""
-        events: list[Input] = []
-        while len(events) < _RUN_MAX:
+    def _peek(self) -> Input | None:
+        """The next input that waits, which is the first of `_at_once` then."""
+        while True:
             if not self._at_once:
                 try:
                     self._at_once.append(self._arrivals.receive_nowait())
                 except trio.WouldBlock:
-                    break
-            event = self._at_once.popleft()
-            if isinstance(event, GatheredInputs):
-                self._at_once.extendleft(reversed(event.inputs))
-            elif not _is_long(event):
-                events.append(event)
-            elif events:
-                self._at_once.appendleft(event)
-                break
-            else:
-                return [event]
-        return events
+                    return None
+            event = self._at_once[0]
+            if not isinstance(event, GatheredInputs):
+                return event
+            self._at_once.popleft()
+            self._at_once.extendleft(reversed(event.inputs))
+
+    def _take_run(self, first: Input) -> Iterator[Input]:
+        """The inputs of one run, each when the core is done with the one before: of long ones, one alone."""
+        end_ns = self._clock_ns() + _RUN_NS
+        for count in range(1, 2 if _is_long(first) else _RUN_MAX + 1):
+            self._taken += 1
+            yield self._at_once.popleft()
+            following = self._peek()
+            if following is None or _is_long(following):
+                return
+            if count % _RUN_MIN == 0 and self._clock_ns() >= end_ns:
+                return
 
     def _read(self) -> None:
         """Handle the newest datagram, if it is worth it."""
@@ -183,7 +192,7 @@ class RunLoop:
         if datagram is not None:
             self._step([datagram])
 
-    def _step(self, events: Sequence[Input]) -> None:
+    def _step(self, events: Iterable[Input]) -> None:
         self._deadline_known = False
         effects = self._core.handle_all(events, now_ns=self._clock_ns())
         if effects:
@@ -212,4 +221,4 @@ def _is_long(event: Input) -> bool:
     """True for one that is about many clients."""
     if isinstance(event, FrameReceived):
         return len(event.data) > _SHORT_FRAME_BYTES
-    return isinstance(event, CountersRead) and len(event.counters) > _RUN_MAX
+    return isinstance(event, CountersRead) and len(event.counters) > _RUN_MIN

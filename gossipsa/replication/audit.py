@@ -3,8 +3,9 @@
 All shards of all replicas are compared once an interval, those of a replica that is back soon after, and all
 soon after a client was released. A fingerprint a shard finds equal ones; of the others, cells of a rateless
 table (`iblt`) tell which records differ. Those that the replica lacks, or has in another version, are sent
-again; those that it should not have any more are dropped. Records whose latest version is under way are left
-out: they are being told already.
+again; those that it should not have any more are dropped. A question follows what is under way in the same
+stream, and so fingerprints are of the versions sent: a busy owner finds no differences that are none. Records
+whose latest version is unacknowledged are not sent again: they are being told already.
 
 A replica remembers nothing of an audit: every question says all that its answer needs.
 """
@@ -198,9 +199,7 @@ class Auditor:
             shards, prints, hashed = [], [], 0
             while waiting and hashed < _RECORDS_A_QUESTION_MAX:
                 shard = waiting.popleft()
-                symbols = [
-                    symbol_of(record, salt) for record in self._replicator.settled_records(holder, shard)
-                ]
+                symbols = [symbol_of(each, salt) for each in self._replicator.versions_sent(holder, shard)]
                 hashed += len(symbols)
                 shards.append(shard)
                 prints.append(fingerprint(symbols))

@@ -6,6 +6,7 @@ from gossipsa.core.settings import ReplicationSettings
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.counter_delivery import CounterDelivery
+from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX
 
 RECORDS_A_FRAME_MAX = 32
 """So many are some 8 ms of work for the replica: other messages have their turn in between."""
@@ -30,6 +31,8 @@ class Delivery:
         self.counters = CounterDelivery(resend_interval_ns=settings.resend_interval_ns)
         self._waiting: dict[ClientId, None] = {}
         """Whose latest version was not sent, in the order in which they changed."""
+        self._has_whole = False
+        """False if all that wait are amendments: many more of those fill a frame."""
         self._under_way: dict[ClientId, int] = {}
         """Of whom a version was sent and is unacknowledged, in the order of sending, and when it was."""
         self._framed_ns: int | None = None
@@ -46,8 +49,13 @@ class Delivery:
         """How many records the replica may not have in their latest version, about."""
         return max(len(self._waiting), len(self._under_way))
 
-    def add(self, client: ClientId) -> None:
-        """A client has a version that the replica was not told of."""
+    def add(self, client: ClientId, *, is_whole: bool = True) -> None:
+        """A client has a version that the replica was not told of.
+
+        Args:
+            is_whole: False if an amendment says all that is new.
+        """
+        self._has_whole = is_whole or (self._has_whole and bool(self._waiting))
         self._waiting[client] = None
 
     def settle(self, client: ClientId) -> None:
@@ -112,9 +120,10 @@ class Delivery:
 
     def _fills_a_frame(self) -> bool:
         """To use each bit of room at once would make frames ever smaller (the silly window of RFC 813)."""
-        if len(self._waiting) < RECORDS_A_FRAME_MAX:
+        full = RECORDS_A_FRAME_MAX if self._has_whole else CLIENTS_A_MESSAGE_MAX
+        if len(self._waiting) < full:
             return False
-        return self._room() >= RECORDS_A_FRAME_MAX or not self._under_way
+        return self._room() >= full or not self._under_way
 
     def _room(self) -> int:
         most = self._settings.unacknowledged_records_max

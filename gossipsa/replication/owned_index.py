@@ -20,6 +20,7 @@ class OwnedIndex:
         self._by_address: ClientIndex[bytes] = ClientIndex()
         """By virtual address, packed."""
         self._peers: ClientIndex[bytes] = ClientIndex()
+        self._peer_keys: dict[ClientId, PeerKeys] = {}
         self._came: dict[ClientId, None] = {}
 
     def replace(self, client: ClientId, before: ClientState | None, after: ClientState | None) -> None:
@@ -27,12 +28,18 @@ class OwnedIndex:
         self._by_ike_sa.replace(client, _responder_spis(before), _responder_spis(after))
         self._by_inbound_spi.replace(client, _inbound_spis(before), _inbound_spis(after))
         self._by_address.replace(client, packed_addresses(before), packed_addresses(after))
-        peers, more = peer_keys(before), peer_keys(after)
+        peers, more = self.peer_keys_of(client), peer_keys(after)
         self._peers.replace(client, peers, more)
         if after is None:
+            self._peer_keys.pop(client, None)
             self._came.pop(client, None)
         elif peers != more:
+            self._peer_keys[client] = more
             self._came[client] = None
+
+    def peer_keys_of(self, client: ClientId) -> PeerKeys:
+        """`peer_keys` of an owned client, without computing them; none of any other."""
+        return self._peer_keys.get(client, ())
 
     def with_ike_sa(self, spis: IkeSpis) -> ClientId | None:
         """The client that has an IKE_SA, or has CHILD_SAs that were made under it."""

@@ -12,8 +12,9 @@ from collections import OrderedDict
 import msgspec
 
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress, Secret
-from gossipsa.ipsec.security_association import ChildSa, IkeSa, SaCounters
+from gossipsa.ipsec.security_association import IkeSa, SaCounters
 from gossipsa.replication.interning import Interned
+from gossipsa.replication.peer_index import PeerKeys, packed_addresses, peer_keys
 from gossipsa.replication.record import (
     ClientRecord,
     KeyNumbers,
@@ -45,25 +46,8 @@ class Outline(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """But for message IDs."""
     keys: tuple[KeyNumbers, ...]
 
-    def has_ike_sas_of(self, other: Outline) -> bool:
-        """True if both have the same IKE_SAs, and so the same virtual addresses."""
-        return self.state.ike_sas == other.state.ike_sas
-
-    def has_children_of(self, other: Outline) -> bool:
-        """True if both have the same CHILD_SAs."""
-        return self.state.children == other.state.children
-
-    def networks(self) -> set[bytes]:
-        """What lies behind the client, by its CHILD_SAs; encoded. A rekey leaves it as it is."""
-        return {
-            bytes(fields[_REMOTE_SELECTORS]) for fields in _FIELDS_OF_CHILDREN(bytes(self.state.children))
-        }
-
 
 _OUTLINE = Decoder[Outline](Outline).decode
-_Fields = tuple[tuple[msgspec.Raw, ...], ...]
-_FIELDS_OF_CHILDREN = Decoder[_Fields](_Fields).decode
-_REMOTE_SELECTORS = ChildSa.__struct_fields__.index("remote_selectors")
 _DECODE = Decoder[ClientRecord](ClientRecord).decode
 _DECODE_COUNTERS = Decoder[tuple[SaCounters, ...]](tuple[SaCounters, ...]).decode
 
@@ -81,6 +65,10 @@ class PackedRecord(msgspec.Struct, gc=False):
     """0 to 255, and the same for all connections of a peer: replicas that divide clients go by it."""
     parts: int
     """`ClientRecord.parts`."""
+    responder_spi: bytes
+    """Of the client's current IKE_SA. By this and the next two the record is found."""
+    virtual_addresses: tuple[bytes, ...]
+    peer_keys: PeerKeys
     data: Secret
     """The record, but for what stands beside it and can change by itself."""
     message_id_initiator: int
@@ -104,6 +92,15 @@ class PackedRecord(msgspec.Struct, gc=False):
     def received(self) -> int:
         """Sum of the highest numbers received on the client's SAs."""
         return received_by(self.read_counters())
+
+    def is_found_as(self, other: PackedRecord) -> bool:
+        """True if one can take the place of the other in all indexes."""
+        return (
+            self.owner == other.owner
+            and self.responder_spi == other.responder_spi
+            and self.virtual_addresses == other.virtual_addresses
+            and self.peer_keys == other.peer_keys
+        )
 
     def unpack(self) -> ClientRecord:
         """The record as it stands."""
@@ -213,6 +210,9 @@ class Packer:
             address=self._addresses.one(ike_sa.local.address),
             share=_share_of(ike_sa),
             parts=record.parts,
+            responder_spi=ike_sa.spis.responder,
+            virtual_addresses=packed_addresses(record.state),
+            peer_keys=peer_keys(record.state),
             data=pack_data(record),
             message_id_initiator=ike_sa.message_id_initiator,
             message_id_responder=ike_sa.message_id_responder,

@@ -15,7 +15,7 @@ from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.shards import NOWHERE, ShardMap
-from gossipsa.wire.levels import fits
+from gossipsa.wire.levels import LEVEL, fits
 
 _TOO_OLD = Obstacle.OLDER_RELEASE.because("its gossipsa would not know how to serve this client")
 
@@ -118,6 +118,10 @@ class Refusals:
         if lacking > 0 and not any(Obstacle.of(reason).is_inherent for reason in refusals.values()):
             able += [holder for holder in self._reserves[shard] if holder not in refusals][:lacking]
         return (*able, *(holder for holder in replicas if holder in refusals))
+
+    def is_of_older_release(self, holder: Holder) -> bool:
+        """False for a gateway that no record is too new for."""
+        return self._level_of(holder.gateway) < LEVEL
 
     def refuse_for(self, holder: Holder, owned: OwnedRecord) -> bool:
         """True if a gateway's release is too old for a record: it gets no copy, and counts as refusing it."""

@@ -258,13 +258,15 @@ class Replicator:
                 granted lanes, is not known: nobody gets lanes of them from us, and they are replaced soon.
         """
         owned = self._owned.get(client)
-        if owned is None or owned.record.state == state:
+        if owned is None:
             return None
         current = state.ike_sa
         counted_up = owned.record.state.with_message_ids(
             initiator=current.message_id_initiator, responder=current.message_id_responder
         )
         if counted_up == state:
+            if counted_up is owned.record.state:
+                return None
             # By far the most frequent change.
             self._amend(owned, msgspec.structs.replace(owned.record, state=state))
             return owned
@@ -537,6 +539,14 @@ class Replicator:
             if copy is not None and copy.acknowledged == owned.record.sequence:
                 yield owned.record
 
+    def versions_sent(self, holder: Holder, shard: int) -> Iterator[RecordVersion]:
+        """What a replica has of a shard once it has read all that is under way to it."""
+        for client in self._in_shard[shard]:
+            owned = self._owned[client]
+            copy = owned.copies.get(holder)
+            if copy is not None and (sequence := max(copy.sent, copy.acknowledged)):
+                yield RecordVersion(client=client, epoch=owned.record.epoch, sequence=sequence)
+
     def send_again(self, holder: Holder, clients: Iterable[ClientId]) -> None:
         """A replica lacks these, or has them in other versions, whatever it acknowledged."""
         for client in clients:
@@ -683,8 +693,8 @@ class Replicator:
     def _touch(self, owned: OwnedRecord) -> None:
         client = owned.record.client
         self._touched[client] = None
-        for holder in owned.copies:
-            self._delivery(holder).add(client)
+        for holder, copy in owned.copies.items():
+            self._delivery(holder).add(client, is_whole=copy.acknowledged < owned.since)
 
     def _dead(self) -> list[Holder]:
         """Holders of copies that do not live."""
@@ -737,15 +747,15 @@ class Replicator:
 
     def _remove_superfluous(self, owned: OwnedRecord) -> None:
         """Gives up copies that are where none belong, once there are enough others."""
-        sequence = owned.record.sequence
-        wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
-        if not owned.copies.keys() - wanted:
+        record = owned.record
+        wanted = self._wanted(record.client, owned.placed_in, record.state)
+        if tuple(owned.copies) == wanted or not owned.copies.keys() - wanted:
             return
         others = [holder for holder in owned.copies if holder not in wanted]
         staying = [holder for holder in others if holder not in self._emptied]
         kept = staying[: max(0, self._settings.replicas - len(wanted))]
         if len(kept) == len(others) or any(
-            owned.copies[holder].acknowledged < sequence
+            owned.copies[holder].acknowledged < record.sequence
             for holder in wanted
             if holder in owned.copies and holder not in owned.refusals
         ):
@@ -753,17 +763,18 @@ class Replicator:
         for holder in [holder for holder in others if holder not in kept]:
             del owned.copies[holder]
             self._delivery(holder).forget(owned.record.client)
-            self._drops.add(holder.gateway, RecordVersion.of(owned.record))
-        self._amend(owned, msgspec.structs.replace(owned.record, replicas=(*wanted, *kept)))
+            self._drops.add(holder.gateway, RecordVersion.of(record))
+        self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
 
     def _tell(self, holder: Holder, clients: list[ClientId], out: Outbox) -> None:
         """The latest version of records to a replica: whole, or what it does not know of them."""
         whole: list[RecordCopy] = []
         amended: dict[tuple[Holder, ...], list[Amendment]] = {}
+        is_older = self._refusals.is_of_older_release(holder)
         for client in clients:
             owned = self._owned[client]
             record, copy = owned.record, owned.copies[holder]
-            if self._refusals.refuse_for(holder, owned):
+            if is_older and self._refusals.refuse_for(holder, owned):
                 self._to_place[owned.placed_in] = None
                 self._deliveries[holder].forget(client)
                 continue

@@ -12,7 +12,7 @@ from gossipsa.replication.client_index import ClientIndex
 from gossipsa.replication.lane_ledger import KeyId, LaneLedger
 from gossipsa.replication.messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
 from gossipsa.replication.packed_record import LatelyRead, PackedRecord, Packer, pack_data
-from gossipsa.replication.peer_index import PeerKeys, packed_addresses, peer_keys
+from gossipsa.replication.peer_index import PeerKeys, peer_keys
 from gossipsa.replication.record import ClientRecord, KeyNumbers, Version
 from gossipsa.replication.shards import shard_of
 
@@ -105,11 +105,15 @@ class RecordStore:
             kept = self._records[client]
             yield RecordVersion(client=client, epoch=kept.epoch, sequence=kept.sequence)
 
-    def predecessors(self, record: ClientRecord) -> tuple[ClientRecord, ...]:
-        """Other records of the same peer: it connected anew, or has several connections."""
+    def predecessors(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
+        """Other records of the same peer: it connected anew, or has several connections.
+
+        Args:
+            keys: the peer's, if they are at hand.
+        """
         # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
         same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
-        found = dict.fromkeys(self._peers.with_any(peer_keys(record.state)) + same)
+        found = dict.fromkeys(self._peers.with_any(keys or peer_keys(record.state)) + same)
         found.pop(record.client, None)
         if not found:
             return ()
@@ -179,32 +183,23 @@ class RecordStore:
         packed = self._packer.pack(record)
         if kept is None or before is None:
             self._note_activity(packed)
-            self._link(record, packed)
+            self._link(record.client, packed)
             self._lately_read.note(record.client, packed, record)
             return None
         packed.activity, packed.demands, packed.obstacle = kept.activity, kept.demands, kept.obstacle
-        after = packed.outline()
-        has_same_ike_sas, has_same_children = after.has_ike_sas_of(before), after.has_children_of(before)
         if (
-            not has_same_ike_sas
-            or not has_same_children
+            packed.outline().state != before.state
             or (kept.message_id_initiator, kept.message_id_responder)
             != (packed.message_id_initiator, packed.message_id_responder)
             or kept.received < packed.received
         ):
             self._note_activity(packed)
-        is_found_alike = (
-            has_same_ike_sas
-            and kept.owner == packed.owner
-            and (has_same_children or after.networks() == before.networks())
-        )
-        known = None if is_found_alike else self._lately_read.unpack(record.client, kept)
-        if known is None or (known.owner == record.owner and _index(known) == _index(record)):
+        if packed.is_found_as(kept):
             self._parts[packed.owner] += packed.parts - kept.parts
             self._records[record.client] = packed
         else:
-            self._unlink(known)
-            self._link(record, packed)
+            self._unlink(record.client)
+            self._link(record.client, packed)
         self._lately_read.note(record.client, packed, record)
         return None
 
@@ -245,17 +240,17 @@ class RecordStore:
         """Removes a record and leaves its lanes: its new owner is this gateway."""
         record = self.get(client)
         if record is not None:
-            self._unlink(record)
+            self._unlink(client)
         return record
 
     def drop(self, client: ClientId, epoch: Epoch) -> bool:
         """Removes a record of that epoch or an earlier one, and burns its lanes."""
-        record = self.get(client)
-        if record is None or record.epoch > epoch:
+        kept = self._records.get(client)
+        if kept is None or kept.epoch > epoch:
             return False
-        self._unlink(record)
-        for key in key_ids(record):
-            self._ledger.burn(key)
+        self._unlink(client)
+        for key in kept.outline().keys:
+            self._ledger.burn((client, key.outbound_spi, key.creator))
         return True
 
     def update_counters(self, update: CounterUpdate) -> ClientRecord | None:
@@ -312,38 +307,33 @@ class RecordStore:
         self._activities += 1
         kept.activity = self._activities
 
-    def _link(self, record: ClientRecord, packed: PackedRecord) -> None:
-        self._records[record.client] = packed
+    def _link(self, client: ClientId, packed: PackedRecord) -> None:
+        self._records[client] = packed
         self._parts[packed.owner] += packed.parts
         self._counts[packed.owner] += 1
         if packed.obstacle:
-            self._unfit[record.client] = None
-        shard = shard_of(record.client, owner=packed.owner)
-        self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[record.client] = None
-        self._of_address.replace(record.client, (), packed_addresses(record.state))
-        self._of_ike_sa.replace(record.client, (), (record.state.ike_sa.spis.responder,))
-        self._peers.replace(record.client, (), peer_keys(record.state))
+            self._unfit[client] = None
+        shard = shard_of(client, owner=packed.owner)
+        self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[client] = None
+        self._of_address.replace(client, (), packed.virtual_addresses)
+        self._of_ike_sa.replace(client, (), (packed.responder_spi,))
+        self._peers.replace(client, (), packed.peer_keys)
 
-    def _unlink(self, record: ClientRecord) -> None:
-        packed = self._records.pop(record.client)
-        self._lately_read.forget(record.client)
-        self._unfit.pop(record.client, None)
+    def _unlink(self, client: ClientId) -> None:
+        packed = self._records.pop(client)
+        self._lately_read.forget(client)
+        self._unfit.pop(client, None)
         self._parts[packed.owner] -= packed.parts
         self._counts[packed.owner] -= 1
         if not self._counts[packed.owner]:
             del self._parts[packed.owner], self._counts[packed.owner]
         shards = self._of_owner[packed.owner]
-        number = shard_of(record.client, owner=packed.owner)
-        del shards[number][record.client]
+        number = shard_of(client, owner=packed.owner)
+        del shards[number][client]
         if not shards[number]:
             del shards[number]
         if not shards:
             del self._of_owner[packed.owner]
-        self._of_address.replace(record.client, packed_addresses(record.state), ())
-        self._of_ike_sa.replace(record.client, (record.state.ike_sa.spis.responder,), ())
-        self._peers.replace(record.client, peer_keys(record.state), ())
-
-
-def _index(record: ClientRecord) -> tuple[tuple[IpAddress, ...], IkeSpis, PeerKeys]:
-    """What a record is found by, besides its client and its owner."""
-    return record.virtual_addresses, record.state.ike_sa.spis, peer_keys(record.state)
+        self._of_address.replace(client, packed.virtual_addresses, ())
+        self._of_ike_sa.replace(client, (packed.responder_spi,), ())
+        self._peers.replace(client, packed.peer_keys, ())

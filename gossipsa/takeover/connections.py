@@ -24,7 +24,7 @@ from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.replication.messages import RecordVersion
 from gossipsa.replication.packed_record import PackedRecord
-from gossipsa.replication.peer_index import may_be_one
+from gossipsa.replication.peer_index import PeerKeys, may_be_one
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import FRESH_NS, Conflicts
@@ -105,7 +105,7 @@ class Connections(Part):
         Args:
             is_new: the connection is new to us: owners of others that live may not know of it.
         """
-        for old in self._rivals_of(case.record):
+        for old in self._rivals_of(case.record, self._replicator.index.peer_keys_of(case.client)):
             if old.client in case.whereabouts.beside:
                 continue
             if self._has_living_owner(old):
@@ -203,11 +203,10 @@ class Connections(Part):
                 other.client for other in others if other.epoch.boot == taken.epoch.boot
             )
 
-    def _rivals_of(self, record: ClientRecord) -> tuple[ClientRecord, ...]:
+    def _rivals_of(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
         """Records kept here that may be of the same connection, before or after it was made anew."""
-        return tuple(
-            other for other in self._store.predecessors(record) if may_be_one(other.state, record.state)
-        )
+        others = self._store.predecessors(record, keys)
+        return tuple(other for other in others if may_be_one(other.state, record.state)) if others else ()
 
     def _had_several(self, record: ClientRecord) -> bool:
         """True if the gateway that fell silent had more connections of the peer: only the peer knows which of

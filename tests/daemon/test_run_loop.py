@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import gc
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 import pytest
 import trio
@@ -39,7 +39,7 @@ class ScriptedCore:
         self.effects: tuple[Effect, ...] = ()
         self.on_input: Callable[[Input], None] = lambda event: None
 
-    def handle_all(self, events: Sequence[Input], *, now_ns: int) -> tuple[Effect, ...]:
+    def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:
         self.runs += 1
         for event in events:
             self.fed.append((event, now_ns))
@@ -113,7 +113,13 @@ async def test_deadline_in_the_past_comes_at_once(nursery: trio.Nursery, autojum
     assert core.kinds() == [TimerDue]
 
 
-async def test_waiting_inputs_go_in_order_and_in_few_runs(nursery: trio.Nursery) -> None:
+@pytest.mark.parametrize(
+    ("input_ns", "runs_end_after"),
+    [(0, [128, 150]), (40_000, [48, 96, 144, 150]), (300_000, [*range(16, 150, 16), 150])],
+)
+async def test_waiting_inputs_go_in_order_and_the_more_in_a_run_the_lighter_they_are(
+    nursery: trio.Nursery, input_ns: int, runs_end_after: list[int]
+) -> None:
     core = ScriptedCore()
     core.effects = (Report(event="seen"),)
     handled_before: list[int] = []
@@ -122,16 +128,16 @@ async def test_waiting_inputs_go_in_order_and_in_few_runs(nursery: trio.Nursery)
         handled_before.append(len(core.fed))
         return ()
 
-    loop = RunLoop(core, unread=_unread(), carry_out=carry_out, clock_ns=lambda: 0)
+    loop = RunLoop(core, unread=_unread(), carry_out=carry_out, clock_ns=lambda: len(core.fed) * input_ns)
     loop.inputs.send_nowait(GatheredInputs(inputs=tuple(_datagram(number) for number in range(50))))
-    for number in range(50, 80):
+    for number in range(50, 150):
         loop.inputs.send_nowait(_datagram(number))
     nursery.start_soon(loop.run)
     await wait_all_tasks_blocked()
 
-    assert [event for event, _ in core.fed] == [_datagram(number) for number in range(80)]
+    assert [event for event, _ in core.fed] == [_datagram(number) for number in range(150)]
     # The effects of each run go out before the next one.
-    assert handled_before == [16, 32, 48, 64, 80]
+    assert handled_before == runs_end_after
 
 
 @pytest.mark.parametrize(("frame_bytes", "runs_end_after"), [(30_000, [2, 3, 4, 6]), (100, [6])])

@@ -31,7 +31,7 @@ from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.shards import SHARD_COUNT
 from gossipsa.replication.store import RecordStore
 from gossipsa.wire.codec import encode
-from tests.client_states import make_client_state
+from tests.client_states import after_a_rekey, after_a_request, make_client_state
 
 SECOND = 1_000_000_000
 OWNER = Holder(GatewayName("a"), BootId(b"a" * 16))
@@ -266,3 +266,19 @@ def test_replica_that_has_much_to_catch_up_with_is_asked_later() -> None:
         versions = tuple(RecordVersion.of(amended) for amended in message.amendments)
         pair.owner.hear_acknowledgement(REPLICA, AcknowledgeRecords(versions=versions))
     assert len(pair.auditor.tick(now_ns=due_ns)) == 1
+
+
+def test_changes_that_wait_or_are_unacknowledged_are_no_difference() -> None:
+    pair = Pair(300)
+    for number in range(100):
+        pair.owner.change(client_id(number), after_a_request(state(number)))
+    for _, message in pair.owner.flush(now_ns=pair.now_ns):
+        assert isinstance(message, AmendRecords)
+        for amendment in message.amendments:
+            pair.store.amend(amendment, message.replicas, owner=OWNER.gateway)
+    assert pair.held() == pair.wanted()
+    for number in range(50, 150):
+        pair.owner.change(client_id(number), after_a_rekey(state(number)))
+    pair.auditor.compare_all(REPLICA)
+    [(_, question)] = pair.auditor.tick(now_ns=pair.now_ns)
+    assert pair.audited.hear_audit(OWNER.gateway, question) is None

@@ -1,5 +1,7 @@
 """How many records are under way to one replica."""
 
+import pytest
+
 from gossipsa.core.settings import ReplicationSettings
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.delivery import Delivery
@@ -33,3 +35,20 @@ def test_a_little_room_is_not_used_at_once_while_many_wait():
         frames.append(len(delivery.take_due(now_ns=now_ns)))
     assert [size for size in frames if size] == [32, 32]
     assert len(delivery.take_due(now_ns=delivery.next_deadline_ns())) == 6
+
+
+@pytest.mark.parametrize(
+    ("whole", "frames"), [((), [256, 256]), ((0,), [32, 256, 256]), ((40,), [41, 256, 256])]
+)
+def test_many_more_amendments_than_records_fill_a_frame(whole, frames):
+    delivery = Delivery(ReplicationSettings())
+    delivery.add(CLIENTS[-1])
+    assert delivery.take_due(now_ns=0)
+    sizes = []
+    for number, client in enumerate(CLIENTS[:600]):
+        delivery.add(client, is_whole=number in whole)
+        sizes.append(len(delivery.take_due(now_ns=1)))
+    assert [size for size in sizes if size] == frames
+    # The rest waits no longer than any record.
+    assert delivery.next_deadline_ns() == 20_000_001
+    assert len(delivery.take_due(now_ns=20_000_001)) == 600 - sum(frames)

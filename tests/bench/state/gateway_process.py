@@ -15,7 +15,7 @@ import os
 import random
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -79,7 +79,7 @@ class _TimedCore:
         self._read_ns = 0
         self._cpu_ns = 0
 
-    def handle_all(self, events: Sequence[Input], *, now_ns: int) -> tuple[Effect, ...]:
+    def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:
         begun_ns = monotonic_ns()
         if begun_ns - self._read_ns > _LOOK_NS:
             self._read_ns, self._cpu_ns = begun_ns, time.thread_time_ns()
