@@ -11,6 +11,8 @@ _RETURNS_COUNTED_MAX = 6
 """Each return doubles the time for which the home has to have been well, so often at most."""
 _LOST_NS = 5_000_000_000
 """Later the replicas are about to call lost clients by redirects."""
+_ARRIVING_NS = 120_000_000_000
+"""So long after it came an address waits for clients that it would leave behind, at most."""
 
 
 class PlannedPasses(Part):
@@ -26,10 +28,10 @@ class PlannedPasses(Part):
     def gateway_lost(self, name: GatewayName) -> None:
         self._alive_since_ns.pop(name, None)
 
-    def heir(self, known: ServiceAddress) -> GatewayName | None:
+    def heir(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """The first one that could take it now."""
         takers = self._takers.order(known.address)
-        return next((name for name in takers if self._clients.has_copies(known.address, name)), None)
+        return next((name for name in takers if self._could_serve_all(known, name, now_ns)), None)
 
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """Who could go on with clients that were lost here, if nobody else is served at the address."""
@@ -45,7 +47,12 @@ class PlannedPasses(Part):
         wait_ns = self._takeover.return_after_ns << min(known.returns, _RETURNS_COUNTED_MAX)
         well_since_ns = self._alive_since_ns.get(home)
         is_well = well_since_ns is not None and now_ns - well_since_ns >= wait_ns
-        is_able = (
-            is_well and self._peers.takes_clients(home) and self._clients.has_copies(known.address, home)
-        )
+        is_able = is_well and self._peers.takes_clients(home) and self._could_serve_all(known, home, now_ns)
         return home if is_able else None
+
+    def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
+        """Only who has the address can call its clients, and only those of which it has a copy."""
+        if not self._clients.has_copies(known.address, name):
+            return False
+        is_overdue = now_ns - known.since_ns >= _ARRIVING_NS
+        return is_overdue or self._clients.has_copies_of_awaited(known.address, name)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Protocol
 
 from gossipsa.core.peers import Peers
@@ -30,11 +30,16 @@ class Copies(Protocol):
         """True for one that was left to its replicas, as long as nobody is known to have it."""
 
 
+Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[Holder, ...]]]]
+"""Of each client that is yet to be taken over here: to which address it speaks, and its replicas."""
+
+
 class ServedClients:
     """Asks the records of our clients."""
 
-    def __init__(self, copies: Copies, *, peers: Peers) -> None:
+    def __init__(self, copies: Copies, *, awaited: Awaited, peers: Peers) -> None:
         self._copies = copies
+        self._awaited = awaited
         self._peers = peers
         self._counted_ns = -_COUNT_NS
         self._counts: Counter[IpAddress] = Counter()
@@ -49,6 +54,11 @@ class ServedClients:
         holder = self._peers.holder(name)
         return all(holder in owned.takers() for owned in self._at(address))
 
+    def has_copies_of_awaited(self, address: IpAddress, name: GatewayName) -> bool:
+        """The same of those that are yet to be taken over: only an owner can make further copies."""
+        holder = self._peers.holder(name)
+        return all(holder in replicas for at, replicas in self._awaited() if at == address)
+
     def copies_of(self, address: IpAddress) -> Iterator[tuple[GatewayName, RecordVersion]]:
         """Which gateway has, or is to get, which record of the clients of an address."""
         for owned in self._at(address):
@@ -60,7 +70,7 @@ class ServedClients:
         return self._copies.is_released(client)
 
     def count(self, now_ns: int) -> tuple[Counter[IpAddress], dict[IpAddress, Counter[str]]]:
-        """By address, how many there are, and of how many each gateway has a copy. There may be very many."""
+        """By address, how many there are or are awaited, and of how many each gateway has a copy."""
         if self._counts.total() <= _COUNTED_AT_ONCE or now_ns >= self._counted_ns + _COUNT_NS:
             self._counted_ns = now_ns
             self._counts, self._kept = Counter(), {}
@@ -69,6 +79,11 @@ class ServedClients:
                 self._counts[address] += 1
                 takers = (holder.gateway for holder in owned.takers())
                 self._kept.setdefault(address, Counter()).update(takers)
+            for (address, replicas), count in Counter(self._awaited()).items():
+                self._counts[address] += count
+                for holder in replicas:
+                    if self._peers.holder(holder.gateway) == holder:
+                        self._kept.setdefault(address, Counter())[holder.gateway] += count
         return self._counts, self._kept
 
     def _at(self, address: IpAddress) -> Iterator[OwnedRecord]:

@@ -34,7 +34,7 @@ from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.partings import Partings
 from gossipsa.addresses.places import AddressPlaces
 from gossipsa.addresses.planned import PlannedPasses
-from gossipsa.addresses.served_clients import Copies, ServedClients
+from gossipsa.addresses.served_clients import Awaited, Copies, ServedClients
 from gossipsa.addresses.states import OURS, TRANSITIONS, Event, State
 from gossipsa.addresses.status import AddressStatus
 from gossipsa.addresses.succession import Succession
@@ -86,6 +86,7 @@ class ServiceAddresses(Part):
         settings: GatewaySettings,
         peers: Peers,
         copies: Copies,
+        awaited: Awaited,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
     ) -> None:
@@ -95,7 +96,7 @@ class ServiceAddresses(Part):
             known=KnownAddresses(),
             peers=peers,
             takers=Takers(peers=peers, settings=settings.replication),
-            clients=ServedClients(copies, peers=peers),
+            clients=ServedClients(copies, awaited=awaited, peers=peers),
             outbox=outbox,
         )
         super().__init__(shared)
@@ -565,7 +566,7 @@ class ServiceAddresses(Part):
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:
             # The kernel forwards, and an address moves everybody: without an IKE daemon it stays.
-            to = self._planned.heir(known) if self._has_ike_daemon else None
+            to = self._planned.heir(known, now_ns) if self._has_ike_daemon else None
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None

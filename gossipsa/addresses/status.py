@@ -26,6 +26,6 @@ class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
     state: str = "elsewhere"
     """What this gateway does about it: see `states.py`."""
     clients: int | None = None
-    """How many clients speak to it, if it is held here."""
+    """How many clients speak to it, if it is held here; also those that are yet to be taken over."""
     kept: dict[str, int] = {}
     """By gateway, of how many of them it has the latest copy."""

@@ -117,7 +117,13 @@ class Clients:
         )
         self._called_owners = CalledOwners(outbox=outbox, earlier=called_owners)
         self.service_addresses = ServiceAddresses(
-            me=me, settings=settings, peers=peers, copies=replicator, outbox=outbox, entropy=entropy
+            me=me,
+            settings=settings,
+            peers=peers,
+            copies=replicator,
+            awaited=self._awaited,
+            outbox=outbox,
+            entropy=entropy,
         )
         told_addresses = self._told_addresses = ToldAddresses(
             me=me.gateway, own=settings.ike_addresses, peers=peers, places=self.service_addresses.places
@@ -430,7 +436,7 @@ class Clients:
             case takeover.AnswerClaims():
                 self._coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
             case takeover.EndClaims():
-                self._coordinator.claims.hear_end(sender, message, now_ns=now_ns)
+                self._coordinator.hear_end_of_claims(sender, message, now_ns=now_ns)
             case takeover.OfferClients():
                 self._coordinator.hear_offers(sender, message, willing=not self._is_draining, now_ns=now_ns)
             case takeover.AnswerOffers():
@@ -657,6 +663,9 @@ class Clients:
     def _is_being_taken(self, client: ClientId) -> bool:
         """True for a client with which a takeover of ours has begun."""
         return self._coordinator.state_of(client) is not None
+
+    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...]]]:
+        return self._coordinator.awaited()
 
     def _knocked(self, event: Knocked, now_ns: int) -> None:
         client = self._open_doors.hear(event, now_ns=now_ns)

@@ -11,6 +11,7 @@ from gossipsa.replication.messages import (
     DropRecords,
     RecordVersion,
     ReleaseRecords,
+    in_parts,
 )
 
 DROPS_MAX = 100_000
@@ -19,6 +20,10 @@ _HAND_OVER_NS = 1_000_000_000
 """Within this time a new owner has copies of its own, or is found dead."""
 _LEFT_NS = 10_000_000_000
 """Within this time somebody takes a client that was released, and says so."""
+_REMIND_NS = 5_000_000_000
+_REMINDED_NS = 60_000_000_000
+"""Else whoever has an old copy is told of the release again and again, for so long: one that has not heard
+of it refuses the client to every taker."""
 _FEW = 32
 _GATHER_NS = 100_000_000
 """Among more than a few, one that comes is told alone: all are looked at again after so long."""
@@ -43,6 +48,7 @@ class Drops:
         """Those that came since."""
         self._absent: frozenset[GatewayName] = frozenset()
         """Those that could not be told last time."""
+        self._reminded_ns: dict[GatewayName, int] = {}
         self._successors: dict[ClientId, tuple[GatewayName, int]] = {}
         """Of clients to be dropped: who owns them now, and when drops may begin."""
 
@@ -60,6 +66,7 @@ class Drops:
         if versions is not None and versions.pop(client, None) is not None:
             if not versions:
                 del self._versions[gateway]
+                self._reminded_ns.pop(gateway, None)
             self._forget_successor(client)
 
     def acknowledged(self, gateway: GatewayName, versions: tuple[RecordVersion, ...]) -> None:
@@ -123,7 +130,7 @@ class Drops:
             waiting = self._versions.get(name)
             if waiting is None or name not in live:
                 continue
-            if looks_at_all and (left := self._take_unclaimed(name, released, now_ns)):
+            for left in in_parts(self._take_unclaimed(name, released, now_ns)) if looks_at_all else ():
                 due.append((name, ReleaseRecords(versions=left)))
             ripe = (
                 waiting[client]
@@ -142,14 +149,18 @@ class Drops:
         self, gateway: GatewayName, released: Mapping[ClientId, int], now_ns: int
     ) -> tuple[RecordVersion, ...]:
         """Released clients for which whoever had a newer copy has not come."""
-        unclaimed = (
+        if not released or now_ns < self._reminded_ns.get(gateway, now_ns - _REMIND_NS) + _REMIND_NS:
+            return ()
+        left = tuple(
             version
-            for version in (self._versions[gateway].values() if released else ())
+            for version in self._versions[gateway].values()
             if now_ns - released.get(version.client, now_ns) >= _LEFT_NS
         )
-        left = tuple(islice(unclaimed, CLIENTS_A_MESSAGE_MAX))
+        if left:
+            self._reminded_ns[gateway] = now_ns
         for version in left:
-            self.cancel(gateway, version.client)
+            if now_ns - released[version.client] >= _REMINDED_NS:
+                self.cancel(gateway, version.client)
         return left
 
     def next_deadline_ns(self) -> int | None:

@@ -21,7 +21,7 @@ from gossipsa.takeover.announcer import Announcer
 from gossipsa.takeover.case import Case
 from gossipsa.takeover.claims import Claims
 from gossipsa.takeover.dead_gateways import DeadGateways
-from gossipsa.takeover.messages import CloseWindows, Offer, OfferClients, OfferOutcome
+from gossipsa.takeover.messages import CloseWindows, EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.states import Event, State
@@ -72,6 +72,14 @@ class Coordinator(Part):
         for client in self._dead_gateways:
             if self._cases.being_taken(client) is None:
                 yield client, State.WAITING
+
+    def awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...]]]:
+        """To which address each of those speaks, and its replicas; but for who was called in vain."""
+        for client, _ in self.states():
+            kept, case = self._store.peek(client), self._cases.being_taken(client)
+            is_tried = case is not None and case.attempt.held_until_ns is not None
+            if kept is not None and not is_tried:
+                yield kept.address, kept.replicas
 
     def count_states(self) -> Counter[State]:
         """Of clients that have a copy here. Those that wait may be very many, and are not looked at."""
@@ -159,6 +167,14 @@ class Coordinator(Part):
         """It neither takes clients over nor answers any more."""
         self.claims.rival_lost(name, now_ns=now_ns)
         self.claims.holder_lost(name, now_ns=now_ns)
+
+    def hear_end_of_claims(self, sender: Holder, message: EndClaims, *, now_ns: int) -> None:
+        """Who called a client of ours in vain has an old copy, of which we may know nothing."""
+        self.claims.hear_end(sender, message, now_ns=now_ns)
+        for version in message.versions:
+            owned = self._replicator.get(version.client)
+            if owned is not None and sender not in owned.copies:
+                self._announcer.tell(sender.gateway, version.client)
 
     # Service addresses
 

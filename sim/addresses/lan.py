@@ -121,6 +121,7 @@ class Host:
             ),
             peers=self,
             copies=self,
+            awaited=tuple,
             outbox=self.outbox,
             entropy=self.lan.random.randbytes,
         )

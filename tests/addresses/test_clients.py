@@ -2,9 +2,12 @@
 
 import pytest
 
-from sim.addresses.service_cluster import SERVICE_NETWORK
+from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster
+from sim.cluster import ClusterSettings
+from sim.faults import Faults
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+from sim.virtual_clock import SECOND_NS
 
 
 def served_by(schedule, seed):
@@ -38,3 +41,31 @@ def test_first_taker_gets_address_and_clients_when_the_ike_daemon_dies_long_afte
     """By then it is everybody's turn."""
     gateways = served_by("g4 c5; 0 service lan; 500 kill g1 +9000; 4000 crash g1 +20000", seed)
     assert gateways["c1"] == gateways["c5"] != "g1"
+
+
+@pytest.mark.parametrize("wakes_up", [True, False])
+def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_for_ever(wakes_up):
+    cluster = ServiceCluster(ClusterSettings(gateways=4, clients=1), seed=2)
+    faults, client = Faults(cluster), "c1"
+    cluster.start()
+    cluster.run_for(5 * SECOND_NS)
+    address = cluster.clients[client].gateway
+    cuts = faults.partition([client], cluster.hosts)
+    faults.crash_host("g1")
+    cluster.run_for(2 * SECOND_NS)
+    [taker] = cluster.holders_of(address)
+
+    # This is what `gossipsa addresses move` goes by.
+    [status] = [each for each in cluster.statuses()[taker].addresses if each.address == str(address)]
+    [without_copy] = set(status.takers) - set(status.kept)
+    assert status.clients == 1
+
+    for name in sorted({"g2", "g3", "g4"} - {without_copy}):
+        faults.drain(name)
+    cluster.run_for(3 * SECOND_NS)
+    assert cluster.holders_of(address) == [taker]
+    if wakes_up:
+        faults.mend(cuts)
+    cluster.run_for(20 * SECOND_NS)
+    assert cluster.holders_of(address) == [without_copy]
+    assert cluster.serves(cluster.hosts[without_copy], cluster.clients[client]) == wakes_up

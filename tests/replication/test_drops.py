@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName
 from gossipsa.replication.drops import Drops
-from gossipsa.replication.messages import DropRecords, RecordVersion
+from gossipsa.replication.messages import DropRecords, RecordVersion, ReleaseRecords
 
 HOLDER = GatewayName("holder")
 _SECOND_NS = 1_000_000_000
@@ -45,3 +45,15 @@ def test_drops_that_come_one_by_one_are_told_at_once_and_not_all_again_for_each(
         assert new in message.versions
         told += len(message.versions)
     assert told < 10 * many
+
+
+def test_release_of_a_client_that_nobody_takes_is_repeated_for_a_minute() -> None:
+    drops, released = Drops(repeat_ns=_SECOND_NS), {version(1).client: 0}
+    drops.add(HOLDER, version(1))
+    told = {
+        second: drops.take_due({HOLDER}, released=released, now_ns=second * _SECOND_NS)
+        for second in range(100)
+    }
+    release = [(HOLDER, ReleaseRecords(versions=(version(1),)))]
+    assert {second: due for second, due in told.items() if due} == dict.fromkeys(range(10, 61, 5), release)
+    assert drops.next_deadline_ns() is None
