@@ -407,7 +407,7 @@ class Clients:
             case replication.AmendRecords():
                 self._kept_records.hear_amendments(sender, message)
             case replication.AcknowledgeRecords():
-                for client in self._replicator.hear_acknowledgement(sender, message):
+                for client in self._replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
                     self._cases.note_copied(client)
             case replication.AcknowledgeDrops(versions=versions):
                 self._replicator.hear_drops_acknowledged(sender.gateway, versions)
@@ -450,7 +450,7 @@ class Clients:
             case takeover.AnnounceOwnership():
                 self._kept_records.hear_announcement(sender, message, now_ns=now_ns)
             case takeover.AcknowledgeOwnership():
-                self._announcer.hear_acknowledgement(sender.gateway, message)
+                self._announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
             case replication.RecallRecords(shard=shard):
                 self._returns.hear_recall(sender, shard)
             case replication.ReturnRecords():

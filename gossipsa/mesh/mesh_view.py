@@ -94,7 +94,8 @@ class MeshView:
             (out_of_reach if is_closed else found).append(
                 Candidate(
                     holder=holder,
-                    round_trip_ns=self.round_trip_ns(name),
+                    # Else copies would move just when gateways have most to do.
+                    round_trip_ns=self._swim.path_rtt_ns(name) or self.round_trip_ns(name),
                     site=identity.site if identity else "",
                     zone=identity.zone if identity else "",
                     capacity=metadata.capacity,

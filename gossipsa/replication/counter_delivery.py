@@ -7,6 +7,7 @@ acknowledged as a whole.
 from __future__ import annotations
 
 from gossipsa.identifiers import ClientId
+from gossipsa.replication.under_way import ResendTimer
 
 TOLD_AT_ONCE = 512
 """Some 2 ms of work."""
@@ -16,12 +17,14 @@ class CounterDelivery:
     """What changes while messages are under way waits until all have arrived, or are lost."""
 
     def __init__(self, *, resend_interval_ns: int) -> None:
-        self._resend_interval_ns = resend_interval_ns
+        self._timer = ResendTimer(resend_interval_ns)
         self._changed: dict[ClientId, None] = {}
         self._due: tuple[ClientId, ...] = ()
         """The rest of very many: they go in the next runs of the core, and wait for no acknowledgement."""
         self._under_way: dict[int, tuple[ClientId, ...]] = {}
         """By number of the message."""
+        self._sent_ns = 0
+        """When the last one was."""
         self._heard_ns = 0
         """When the replica last acknowledged a message, or was sent the last one."""
 
@@ -35,6 +38,7 @@ class CounterDelivery:
             if self._under_way:
                 if now_ns < self._lost_ns():
                     return ()
+                self._timer.ran_out(clients=sum(map(len, self._under_way.values())))
                 for clients in self._under_way.values():
                     self._changed.update(dict.fromkeys(clients))
                 self._under_way.clear()
@@ -48,11 +52,12 @@ class CounterDelivery:
     def sent(self, number: int, clients: tuple[ClientId, ...], *, now_ns: int) -> None:
         """A message is under way. No two have the same number."""
         self._under_way[number] = clients
-        self._heard_ns = now_ns
+        self._sent_ns = self._heard_ns = now_ns
 
     def acknowledged(self, number: int, *, now_ns: int) -> None:
         """The replica has what a message said."""
         if self._under_way.pop(number, None) is not None:
+            self._timer.answered(after_ns=now_ns - self._sent_ns)
             self._heard_ns = now_ns
 
     def next_deadline_ns(self) -> int | None:
@@ -63,4 +68,4 @@ class CounterDelivery:
 
     def _lost_ns(self) -> int:
         """A replica that is acknowledging what came before is slow: to send more would make it slower."""
-        return self._heard_ns + self._resend_interval_ns
+        return self._heard_ns + self._timer.wait_ns

@@ -7,6 +7,7 @@ from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.counter_delivery import CounterDelivery
 from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX
+from gossipsa.replication.under_way import UnderWay
 
 RECORDS_A_FRAME_MAX = 32
 """So many are some 8 ms of work for the replica: other messages have their turn in between."""
@@ -33,17 +34,10 @@ class Delivery:
         """Whose latest version was not sent, in the order in which they changed."""
         self._has_whole = False
         """False if all that wait are amendments: many more of those fill a frame."""
-        self._under_way: dict[ClientId, int] = {}
-        """Of whom a version was sent and is unacknowledged, in the order of sending, and when it was."""
+        self._under_way = UnderWay(resend_interval_ns=settings.resend_interval_ns)
         self._framed_ns: int | None = None
         """When records went last."""
         self._is_beside_claims = False
-        self._looked_ns = 0
-        """When it was last asked what is due."""
-        self._answered_ns = 0
-        """When the latest was sent that the replica has acknowledged."""
-        self._heard_ns: int | None = 0
-        """When it last acknowledged anything under way; None for since we last looked."""
 
     def __len__(self) -> int:
         """How many records the replica may not have in their latest version, about."""
@@ -65,41 +59,28 @@ class Delivery:
     def forget(self, client: ClientId) -> None:
         """The replica is not told of a client any more."""
         self._waiting.pop(client, None)
-        self._under_way.pop(client, None)
+        self._under_way.forget(client)
 
-    def acknowledged(self, client: ClientId) -> None:
+    def acknowledged(self, client: ClientId, *, now_ns: int) -> None:
         """The replica has what was sent last."""
-        sent_ns = self._under_way.pop(client, None)
-        if sent_ns is not None:
-            self._answered_ns = max(self._answered_ns, sent_ns)
-            self._heard_ns = None
+        self._under_way.acknowledged(client, now_ns=now_ns)
 
     def take_due(self, *, is_beside_claims: bool = False, now_ns: int) -> list[ClientId]:
         """Clients of whom the replica is to be told now: they count as sent."""
         self._is_beside_claims = is_beside_claims
-        self._looked_ns = now_ns
-        if self._heard_ns is None:
-            self._heard_ns = now_ns
-        due: list[ClientId] = []
-        for client, sent_ns in self._under_way.items():
-            if now_ns < self._lost_ns(sent_ns):
-                break
-            due.append(client)
+        due = self._under_way.lost(now_ns=now_ns)
         if self._waiting and (self._fills_a_frame() or now_ns >= self._gathered_ns()):
             due += self._next(lost=frozenset(due))
         if due:
             self._framed_ns = now_ns
             for client in due:
                 self._waiting.pop(client, None)
-                self._under_way.pop(client, None)
-                self._under_way[client] = now_ns
+                self._under_way.sent(client, now_ns=now_ns)
         return due
 
     def next_deadline_ns(self) -> int | None:
         """When something waits to be sent, or is unacknowledged and must be sent again."""
-        due_ns = self.counters.next_deadline_ns()
-        if self._under_way:
-            due_ns = earliest(due_ns, self._lost_ns(next(iter(self._under_way.values()))))
+        due_ns = earliest(self.counters.next_deadline_ns(), self._under_way.next_deadline_ns())
         if self._waiting and self._room() > 0:
             due_ns = earliest(due_ns, self._gathered_ns())
         return due_ns
@@ -130,16 +111,6 @@ class Delivery:
         if self._is_beside_claims:
             most = min(most, _UNDER_WAY_BESIDE_CLAIMS_MAX)
         return most - len(self._under_way)
-
-    def _lost_ns(self, sent_ns: int) -> int:
-        """When what was sent at that time, and is not acknowledged, counts as lost.
-
-        A replica that has yet to come to it, and is acknowledging what came before, is slow: to send it again
-        would make it slower.
-        """
-        if self._answered_ns <= sent_ns:
-            sent_ns = max(sent_ns, self._looked_ns if self._heard_ns is None else self._heard_ns)
-        return sent_ns + self._settings.resend_interval_ns
 
     def _gathered_ns(self) -> int:
         """When what fills no frame has waited long enough."""

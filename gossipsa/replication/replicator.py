@@ -472,7 +472,9 @@ class Replicator:
             self._delivery(holder).counters.add(client)
         return received_by(before) < received_by(record.counters)
 
-    def hear_acknowledgement(self, sender: Holder, message: AcknowledgeRecords) -> list[ClientId]:
+    def hear_acknowledgement(
+        self, sender: Holder, message: AcknowledgeRecords, *, now_ns: int
+    ) -> list[ClientId]:
         """Returns the clients of which `sender` has the latest version now."""
         complete: list[ClientId] = []
         # Before it acknowledges anything, it tells whether an earlier boot had called clients of ours.
@@ -491,7 +493,7 @@ class Replicator:
                 delivery.counters.add(client)
             copy.acknowledged = max(copy.acknowledged, version.sequence)
             if copy.acknowledged >= copy.sent:
-                delivery.acknowledged(client)
+                delivery.acknowledged(client, now_ns=now_ns)
             if copy.acknowledged == owned.record.sequence:
                 delivery.settle(client)
                 complete.append(client)

@@ -169,7 +169,7 @@ class FailureDetector:
         if answer is None or member is None:
             return
         self._node.ways.datagram_answered(sender, now_ns=now_ns)
-        member.round_trip.sample(answer.rtt_ns)
+        member.round_trip.sample(answer.rtt_ns, now_ns=now_ns)
         if ack.coordinate:
             self._hear_coordinate(sender, ack.coordinate, answer.rtt_ns)
         if member.boot == boot:

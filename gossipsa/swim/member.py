@@ -27,19 +27,38 @@ from gossipsa.swim.settings import NEVER_NS, SECOND_NS, SwimSettings
 from gossipsa.swim.suspicion import Suspicion
 
 
+LEAST_FOR_NS = 30_000_000_000
+"""The shortest round trip counts for once to twice as long: longer than a takeover keeps gateways busy."""
+
+
 class RoundTrip(msgspec.Struct):
     """The estimate for one peer."""
 
     smoothed_ns: int | None = None
     """None before the first answer."""
     variation_ns: int = 0
+    least_ns: int = 0
+    """Of those since `since_ns`."""
+    least_before_ns: int = 0
+    since_ns: int = 0
 
-    def sample(self, rtt_ns: int) -> None:
+    @property
+    def path_ns(self) -> int | None:
+        """What the way alone takes, as far as can be told: an answer may wait at either end, too."""
+        if self.smoothed_ns is None:
+            return None
+        return min(self.least_ns, self.least_before_ns, self.smoothed_ns)
+
+    def sample(self, rtt_ns: int, *, now_ns: int) -> None:
         """Take in one measured round trip."""
         if self.smoothed_ns is None:
-            self.smoothed_ns = rtt_ns
-            self.variation_ns = rtt_ns // 2
+            self.smoothed_ns = self.least_ns = self.least_before_ns = rtt_ns
+            self.variation_ns, self.since_ns = rtt_ns // 2, now_ns
             return
+        if now_ns >= self.since_ns + LEAST_FOR_NS:
+            self.least_before_ns, self.least_ns, self.since_ns = self.least_ns, rtt_ns, now_ns
+        elif rtt_ns < self.least_ns:
+            self.least_ns = rtt_ns
         self.variation_ns += (abs(self.smoothed_ns - rtt_ns) - self.variation_ns) // 4
         self.smoothed_ns += (rtt_ns - self.smoothed_ns) // 8
 

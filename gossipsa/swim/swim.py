@@ -181,6 +181,11 @@ class Swim:
         member = self._members.get(name)
         return None if member is None else member.round_trip.smoothed_ns
 
+    def path_rtt_ns(self, name: GatewayName) -> int | None:
+        """The same without the time for which a busy gateway lets probes wait."""
+        member = self._members.get(name)
+        return None if member is None else member.round_trip.path_ns
+
     def closed_ways(self, name: GatewayName) -> frozenset[Way]:
         """Ways to a member, or from it, on which nothing passes though it is alive."""
         return self._node.reachability.closed(name)

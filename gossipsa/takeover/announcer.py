@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from itertools import islice
 
+from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName
-from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX
+from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, in_parts
+from gossipsa.replication.under_way import UnderWay
 from gossipsa.takeover.messages import (
     AcknowledgeOwnership,
     AnnounceOwnership,
@@ -21,8 +23,29 @@ _RESEND_NS = 500_000_000
 _COPIES_NS = 50_000_000
 """Until we look again whether there are copies."""
 _LOOKED_AT_AT_ONCE = 1_024
+_UNDER_WAY_MAX = 1_024
 _PATIENCE_NS = 3_000_000_000
 """Longer than it takes to find a replica dead, and choose another one."""
+
+
+class _Announcements:
+    """What one gateway has yet to acknowledge."""
+
+    def __init__(self) -> None:
+        self.waiting: dict[ClientId, int | None] = {}
+        """Clients, and when to tell of them whether they have copies or not; None if that is yet to be
+        determined."""
+        self.due_ns = 0
+        """When those are looked at next."""
+        self.under_way = UnderWay(resend_interval_ns=_RESEND_NS)
+
+    @property
+    def has_next(self) -> bool:
+        """True if something waits, and there is room for it."""
+        return bool(self.waiting) and len(self.under_way) < _UNDER_WAY_MAX
+
+    def next_deadline_ns(self) -> int | None:
+        return earliest(self.due_ns if self.has_next else None, self.under_way.next_deadline_ns())
 
 
 class Announcer(Part):
@@ -30,10 +53,7 @@ class Announcer(Part):
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
-        self._waiting: dict[GatewayName, dict[ClientId, int | None]] = {}
-        """By gateway: clients, and when to tell of them whether they have copies or not; None if that is yet
-        to be determined."""
-        self._due_ns: dict[GatewayName, int] = {}
+        self._to: dict[GatewayName, _Announcements] = {}
         self._flushed_ns = 0
 
     def tell(self, name: GatewayName, client: ClientId) -> None:
@@ -53,68 +73,86 @@ class Announcer(Part):
 
     def gateway_alive(self, name: GatewayName) -> None:
         """A gateway is back: what it missed is due at once."""
-        if name in self._waiting:
-            self._due_ns[name] = 0
+        missed = self._to.get(name)
+        if missed is not None:
+            missed.due_ns = 0
+            for client in missed.under_way.clients():
+                self._queue(name, client, patient=False)
 
-    def hear_acknowledgement(self, sender: GatewayName, message: AcknowledgeOwnership) -> None:
-        waiting = self._waiting.get(sender, {})
+    def hear_acknowledgement(
+        self, sender: GatewayName, message: AcknowledgeOwnership, *, now_ns: int
+    ) -> None:
+        told = self._to.get(sender)
         for ownership in message.ownerships:
             owned = self._replicator.get(ownership.client)
-            if owned is None or owned.record.epoch == ownership.epoch:
-                waiting.pop(ownership.client, None)
-                if owned is not None:
-                    owned.former = tuple(name for name in owned.former if name != sender)
-        if waiting and len(message.ownerships) == CLIENTS_A_MESSAGE_MAX:
-            # There are more than one message could tell of.
-            self._due_ns[sender] = 0
-        if not waiting:
-            self._waiting.pop(sender, None)
-            self._due_ns.pop(sender, None)
+            if owned is not None and owned.record.epoch != ownership.epoch:
+                continue
+            if told is not None:
+                told.waiting.pop(ownership.client, None)
+                told.under_way.acknowledged(ownership.client, now_ns=now_ns)
+            if owned is not None:
+                owned.former = tuple(name for name in owned.former if name != sender)
 
     def flush(self, *, now_ns: int) -> None:
         """Sends what is due to gateways that live."""
         self._flushed_ns = now_ns
-        for name, due_ns in self._due_ns.items():
-            if now_ns < due_ns or not self._peers.is_live(name):
+        for name, told in tuple(self._to.items()):
+            if not told.waiting and not told.under_way:
+                del self._to[name]
                 continue
-            waiting = self._waiting[name]
+            if not self._peers.is_live(name):
+                continue
+            due = told.under_way.lost(now_ns=now_ns)
+            if told.has_next and now_ns >= told.due_ns:
+                due += self._take_ripe(told, now_ns)
             ownerships = []
-            waits = False
-            for client, patience_ends_ns in tuple(islice(waiting.items(), _LOOKED_AT_AT_ONCE)):
+            for client in due:
                 owned = self._replicator.get(client)
                 if owned is None:
-                    del waiting[client]
-                    continue
-                if patience_ends_ns is None:
-                    patience_ends_ns = waiting[client] = now_ns + _PATIENCE_NS  # noqa: PLW2901
-                if now_ns < patience_ends_ns and not owned.is_copied and self._replicator.keeps_copies:
-                    waits = True
-                    # The others have their turn first.
-                    waiting[client] = waiting.pop(client)
-                    continue
-                ownerships.append(Ownership.of(owned.record))
-                if len(ownerships) == CLIENTS_A_MESSAGE_MAX:
-                    break
-            self._due_ns[name] = now_ns + (_COPIES_NS if waits else _RESEND_NS)
-            if ownerships:
-                self._outbox.send(name, AnnounceOwnership(ownerships=tuple(ownerships)))
+                    told.under_way.forget(client)
+                else:
+                    told.under_way.sent(client, now_ns=now_ns)
+                    ownerships.append(Ownership.of(owned.record))
+            for part in in_parts(ownerships):
+                self._outbox.send(name, AnnounceOwnership(ownerships=part))
 
     def next_deadline_ns(self) -> int | None:
-        if not self._due_ns:
+        if not self._to:
             return None
-        return min(
-            (
-                due_ns
-                for name, due_ns in self._due_ns.items()
-                if self._waiting[name] and self._peers.is_live(name)
-            ),
-            default=None,
+        return earliest(
+            *[told.next_deadline_ns() for name, told in self._to.items() if self._peers.is_live(name)]
         )
 
+    def _take_ripe(self, told: _Announcements, now_ns: int) -> list[ClientId]:
+        """Those that have copies, or have waited long enough for some: a message of them at most."""
+        ripe, waiting = [], told.waiting
+        told.due_ns = now_ns + _COPIES_NS
+        for client, ends_ns in tuple(islice(waiting.items(), _LOOKED_AT_AT_ONCE)):
+            del waiting[client]
+            owned = self._replicator.get(client)
+            patience_ends_ns = now_ns + _PATIENCE_NS if ends_ns is None else ends_ns
+            if owned is None:
+                continue
+            if now_ns < patience_ends_ns and not owned.is_copied and self._replicator.keeps_copies:
+                # The others have their turn first.
+                waiting[client] = patience_ends_ns
+                continue
+            ripe.append(client)
+            if len(ripe) == CLIENTS_A_MESSAGE_MAX:
+                told.due_ns = now_ns
+                break
+        return ripe
+
     def _queue(self, name: GatewayName, client: ClientId, *, patient: bool) -> None:
-        waiting = self._waiting.setdefault(name, {})
-        if not patient or client not in waiting:
-            waiting[client] = None if patient else 0
-        # Of a thousand clients that come one after the other, none has copies at once.
-        due_ns = self._flushed_ns + _COPIES_NS if patient else 0
-        self._due_ns[name] = min(due_ns, self._due_ns.get(name, due_ns))
+        told = self._to.get(name)
+        if told is None:
+            told = self._to[name] = _Announcements()
+        if not patient or client in told.under_way:
+            # What is under way may be of an earlier epoch.
+            told.under_way.forget(client)
+            told.waiting[client], told.due_ns = 0, 0
+        elif client not in told.waiting:
+            # Of a thousand clients that come one after the other, none has copies at once.
+            due_ns = self._flushed_ns + _COPIES_NS
+            told.due_ns = min(due_ns, told.due_ns) if told.waiting else due_ns
+            told.waiting[client] = None

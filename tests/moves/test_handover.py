@@ -570,7 +570,7 @@ class ReservingMove(Move):
         self.replicator.tick()
         self.replicator.flush(now_ns=self.now_ns)
         version = RecordVersion.of(self.owner.owned().record)
-        self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)))
+        self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)), now_ns=0)
 
     def offers(self) -> list[object]:
         self.now_ns = self.next_deadline_ns() or self.now_ns

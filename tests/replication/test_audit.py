@@ -74,7 +74,9 @@ class Pair:
                     for copy in message.copies:
                         self.store.put(copy)
                     versions = tuple(version_of(copy.record) for copy in message.copies)
-                    self.owner.hear_acknowledgement(REPLICA, AcknowledgeRecords(versions=versions))
+                    self.owner.hear_acknowledgement(
+                        REPLICA, AcknowledgeRecords(versions=versions), now_ns=self.now_ns
+                    )
                 elif isinstance(message, DropRecords):
                     for version in message.versions:
                         self.store.drop(version.client, version.epoch)
@@ -264,7 +266,7 @@ def test_replica_that_has_much_to_catch_up_with_is_asked_later() -> None:
     for _, message in pair.owner.flush(now_ns=pair.now_ns):
         assert isinstance(message, AmendRecords)
         versions = tuple(RecordVersion.of(amended) for amended in message.amendments)
-        pair.owner.hear_acknowledgement(REPLICA, AcknowledgeRecords(versions=versions))
+        pair.owner.hear_acknowledgement(REPLICA, AcknowledgeRecords(versions=versions), now_ns=pair.now_ns)
     assert len(pair.auditor.tick(now_ns=due_ns)) == 1
 
 

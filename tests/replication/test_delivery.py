@@ -19,7 +19,7 @@ def test_few_records_wait_in_a_stream_before_claims_and_all_go_in_the_end():
     assert delivery.take_due(is_beside_claims=True, now_ns=1) == []
     assert delivery.next_deadline_ns() == settings.resend_interval_ns
     for client in first[:32]:
-        delivery.acknowledged(client)
+        delivery.acknowledged(client, now_ns=2)
     assert delivery.take_due(is_beside_claims=True, now_ns=2) == CLIENTS[128:160]
     assert delivery.take_due(now_ns=3) == CLIENTS[160 : 32 + settings.unacknowledged_records_max]
 
@@ -31,7 +31,7 @@ def test_a_little_room_is_not_used_at_once_while_many_wait():
     sent = delivery.take_due(now_ns=0)
     frames = []
     for now_ns, client in enumerate(sent[:70], start=1):
-        delivery.acknowledged(client)
+        delivery.acknowledged(client, now_ns=now_ns)
         frames.append(len(delivery.take_due(now_ns=now_ns)))
     assert [size for size in frames if size] == [32, 32]
     assert len(delivery.take_due(now_ns=delivery.next_deadline_ns())) == 6

@@ -95,7 +95,9 @@ class Mesh:
                     if not answers_lost:
                         self.owner.hear_counters_acknowledged(holder, number, now_ns=self.now_ns)
             if versions and not answers_lost:
-                self.owner.hear_acknowledgement(holder, AcknowledgeRecords(versions=tuple(versions)))
+                self.owner.hear_acknowledgement(
+                    holder, AcknowledgeRecords(versions=tuple(versions)), now_ns=self.now_ns
+                )
 
     def settle(self) -> None:
         for _ in range(6):
@@ -413,7 +415,7 @@ def test_newer_version_goes_out_while_the_older_one_is_under_way() -> None:
     assert len(mesh.owner.flush(now_ns=GATHER_BUSY_NS)) == 1
     # The answer to the older one does not end the wait for the newer one's.
     version = RecordVersion(client=first.client, epoch=first.epoch, sequence=first.sequence)
-    mesh.owner.hear_acknowledgement(B, AcknowledgeRecords(versions=(version,)))
+    mesh.owner.hear_acknowledgement(B, AcknowledgeRecords(versions=(version,)), now_ns=mesh.now_ns)
     assert mesh.owner.flush(now_ns=GATHER_BUSY_NS + 1) == []
     assert mesh.owner.next_deadline_ns() == GATHER_BUSY_NS + SETTINGS.resend_interval_ns
     assert len(mesh.owner.flush(now_ns=GATHER_BUSY_NS + SETTINGS.resend_interval_ns)) == 1
@@ -443,7 +445,7 @@ def test_what_gathers_goes_soon_when_the_replica_has_answered() -> None:
         mesh.owner.create(client_id(number), make_client_state(mesh.random))
     assert mesh.owner.flush(now_ns=SECOND + 1) == []
     version = RecordVersion(client=first.client, epoch=first.epoch, sequence=first.sequence)
-    mesh.owner.hear_acknowledgement(B, AcknowledgeRecords(versions=(version,)))
+    mesh.owner.hear_acknowledgement(B, AcknowledgeRecords(versions=(version,)), now_ns=mesh.now_ns)
     assert mesh.owner.next_deadline_ns() == SECOND + GATHER_NS
     assert mesh.owner.flush(now_ns=SECOND + 2) == []
     ((_, message),) = mesh.owner.flush(now_ns=SECOND + GATHER_NS)
@@ -518,10 +520,10 @@ def test_slow_replica_gets_nothing_twice_as_long_as_it_goes_on() -> None:
     now_ns = SECOND
     for frame in sent[:4]:
         now_ns += SETTINGS.resend_interval_ns - 1
-        mesh.owner.hear_acknowledgement(B, acknowledged(frame))
+        mesh.owner.hear_acknowledgement(B, acknowledged(frame), now_ns=now_ns)
         assert frames(mesh, now_ns) == []
-        assert mesh.owner.next_deadline_ns() == now_ns + SETTINGS.resend_interval_ns
-    assert frames(mesh, now_ns + SETTINGS.resend_interval_ns) == [sent[4]]
+        assert mesh.owner.next_deadline_ns() > now_ns + SETTINGS.resend_interval_ns
+    assert frames(mesh, now_ns + 8 * SETTINGS.resend_interval_ns) == [sent[4]]
 
 
 def test_what_a_replica_has_passed_over_is_lost_however_busy_it_is() -> None:
@@ -531,7 +533,7 @@ def test_what_a_replica_has_passed_over_is_lost_however_busy_it_is() -> None:
     (lost,) = frames(mesh, SECOND)
     mesh.owner.create(client_id(1), make_client_state(mesh.random))
     (came,) = frames(mesh, SECOND + GATHER_BUSY_NS)
-    mesh.owner.hear_acknowledgement(B, acknowledged(came))
+    mesh.owner.hear_acknowledgement(B, acknowledged(came), now_ns=SECOND + 2 * GATHER_BUSY_NS)
     assert frames(mesh, SECOND + SETTINGS.resend_interval_ns - 1) == []
     assert mesh.owner.next_deadline_ns() == SECOND + SETTINGS.resend_interval_ns
     assert frames(mesh, SECOND + SETTINGS.resend_interval_ns) == [lost]

@@ -18,7 +18,7 @@ rtts_ns = st.integers(0, 2 * SECOND_NS)
 def test_smoothed_round_trip_stays_within_the_samples(samples: list[int]) -> None:
     trip = RoundTrip()
     for sample in samples:
-        trip.sample(sample)
+        trip.sample(sample, now_ns=0)
     assert trip.smoothed_ns is not None
     assert min(samples) - 8 <= trip.smoothed_ns <= max(samples)
     assert LAN.ack_wait_min_ns <= trip.ack_wait_ns(LAN) <= LAN.ack_wait_max_ns
@@ -28,15 +28,30 @@ def test_steady_path_is_waited_for_a_little_longer_than_it_takes() -> None:
     trip = RoundTrip()
     assert trip.ack_wait_ns(LAN) == LAN.ack_wait_initial_ns
     for _ in range(50):
-        trip.sample(80 * MILLISECOND_NS)
+        trip.sample(80 * MILLISECOND_NS, now_ns=0)
     assert 80 * MILLISECOND_NS < trip.ack_wait_ns(LAN) <= 105 * MILLISECOND_NS
+
+
+def test_half_a_minute_of_late_answers_makes_no_path_longer_and_a_minute_does() -> None:
+    trip = RoundTrip()
+    assert trip.path_ns is None
+    for second in range(100):
+        trip.sample(MILLISECOND_NS, now_ns=second * SECOND_NS)
+    paths_ns = []
+    for second in range(100, 161):
+        trip.sample(100 * MILLISECOND_NS, now_ns=second * SECOND_NS)
+        paths_ns.append(trip.path_ns)
+    assert paths_ns[:30] == [MILLISECOND_NS] * 30
+    assert paths_ns[-1] > 99 * MILLISECOND_NS
+    trip.sample(2 * MILLISECOND_NS, now_ns=161 * SECOND_NS)
+    assert trip.path_ns == 2 * MILLISECOND_NS
 
 
 def test_first_answer_of_a_path_grown_slow_widens_the_wait() -> None:
     trip = RoundTrip()
     for _ in range(50):
-        trip.sample(MILLISECOND_NS)
-    trip.sample(200 * MILLISECOND_NS)
+        trip.sample(MILLISECOND_NS, now_ns=0)
+    trip.sample(200 * MILLISECOND_NS, now_ns=0)
     assert trip.ack_wait_ns(LAN) > 200 * MILLISECOND_NS
 
 

@@ -43,7 +43,7 @@ def test_former_holder_hears_when_there_is_a_copy() -> None:
     assert isinstance(put, PutRecords)
     record = put.copies[0].record
     version = RecordVersion(client=CLIENT, epoch=record.epoch, sequence=record.sequence)
-    owner.replicator.hear_acknowledgement(KEEPER, AcknowledgeRecords(versions=(version,)))
+    owner.replicator.hear_acknowledgement(KEEPER, AcknowledgeRecords(versions=(version,)), now_ns=SECOND)
     assert owner.told(SECOND + SECOND // 10) == [FORMER]
 
 

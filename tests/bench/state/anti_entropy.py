@@ -101,4 +101,4 @@ def _replicate(owner: Replicator, store: RecordStore) -> None:
             store.put(copy)
             record = copy.record
             versions.append(RecordVersion(client=record.client, epoch=record.epoch, sequence=record.sequence))
-        owner.hear_acknowledgement(_REPLICA, AcknowledgeRecords(versions=tuple(versions)))
+        owner.hear_acknowledgement(_REPLICA, AcknowledgeRecords(versions=tuple(versions)), now_ns=0)
