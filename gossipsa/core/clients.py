@@ -410,7 +410,7 @@ class Clients:
                 for client in self._replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
                     self._cases.note_copied(client)
             case replication.AcknowledgeDrops(versions=versions):
-                self._replicator.hear_drops_acknowledged(sender.gateway, versions)
+                self._replicator.hear_drops_acknowledged(sender.gateway, versions, now_ns=now_ns)
             case replication.UpdateCounters():
                 self._kept_records.hear_counters(sender, message)
             case replication.AcknowledgeCounters(number=number):

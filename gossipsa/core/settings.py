@@ -30,8 +30,8 @@ class ReplicationSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Copies of each record on other gateways; 0 to 4. More copies survive more deaths and cost traffic.
     With 0 only clients are carried beside which `gossipsa client` runs: they hold tickets."""
     resend_interval_ns: int = 500 * _MS
-    """After this long an unacknowledged record is sent again; 50 ms to 60 s. A replica that is slow gets up to
-    eight times as long."""
+    """After this long an unacknowledged record is sent again; 50 ms to 60 s. A replica that is slow gets up
+    to eight times as long."""
     unacknowledged_records_max: int = 1024
     """Records under way to one replica; 1 to 65536. The others wait."""
     audit_interval_ns: int = 60_000 * _MS

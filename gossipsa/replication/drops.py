@@ -13,6 +13,7 @@ from gossipsa.replication.messages import (
     ReleaseRecords,
     in_parts,
 )
+from gossipsa.replication.under_way import UNDER_WAY_MAX, UnderWay
 
 DROPS_MAX = 100_000
 """At one gateway."""
@@ -34,12 +35,14 @@ class Drops:
     """What each gateway is yet to drop.
 
     Args:
-        repeat_ns: after which it is told again.
+        repeat_ns: after which it is told again, unless it is slow.
     """
 
     def __init__(self, *, repeat_ns: int) -> None:
         self._repeat_ns = repeat_ns
         self._versions: dict[GatewayName, dict[ClientId, RecordVersion]] = {}
+        self._under_way: dict[GatewayName, UnderWay] = {}
+        """Of each that has to drop anything."""
         self._due_ns: int | None = None
         """None for at once, if there is anything."""
         self._told_ns = 0
@@ -54,8 +57,12 @@ class Drops:
 
     def add(self, gateway: GatewayName, version: RecordVersion) -> None:
         """A gateway has to drop a record, in this version or an earlier one."""
-        versions = self._versions.setdefault(gateway, {})
+        if gateway not in self._versions:
+            self._versions[gateway] = {}
+            self._under_way[gateway] = UnderWay(resend_interval_ns=self._repeat_ns)
+        versions = self._versions[gateway]
         if len(versions) < DROPS_MAX:
+            self._under_way[gateway].forget(version.client)
             versions[version.client] = version
             self._fresh.setdefault(gateway, {})[version.client] = None
         self._tell_soon(len(versions))
@@ -64,16 +71,18 @@ class Drops:
         """A gateway keeps a client's record again, or has dropped it."""
         versions = self._versions.get(gateway)
         if versions is not None and versions.pop(client, None) is not None:
+            self._under_way[gateway].forget(client)
             if not versions:
-                del self._versions[gateway]
+                del self._versions[gateway], self._under_way[gateway]
                 self._reminded_ns.pop(gateway, None)
             self._forget_successor(client)
 
-    def acknowledged(self, gateway: GatewayName, versions: tuple[RecordVersion, ...]) -> None:
+    def acknowledged(self, gateway: GatewayName, versions: tuple[RecordVersion, ...], *, now_ns: int) -> None:
         """A gateway has dropped these. It may have had a newer one since, and is yet to drop that."""
         for version in versions:
             wanted = self._versions.get(gateway, {}).get(version.client)
             if wanted is not None and (wanted.epoch, wanted.sequence) <= (version.epoch, version.sequence):
+                self._under_way[gateway].acknowledged(version.client, now_ns=now_ns)
                 self.cancel(gateway, version.client)
         if gateway in self._versions:
             # There are more.
@@ -125,24 +134,41 @@ class Drops:
         if looks_at_all:
             self._due_ns, self._told_ns = now_ns + self._repeat_ns, now_ns
             self._absent = frozenset(name for name in self._versions if name not in live)
+
+        def is_ripe(client: ClientId) -> bool:
+            return (
+                client not in lacking
+                and client not in released
+                and self._is_handed_over(client, live, now_ns)
+            )
+
         due: list[tuple[GatewayName, DropRecords | ReleaseRecords]] = []
         for name in tuple(self._versions if looks_at_all else fresh):
+            if name in live and looks_at_all:
+                left = self._take_unclaimed(name, released, now_ns)
+                due += [(name, ReleaseRecords(versions=part)) for part in in_parts(left)]
             waiting = self._versions.get(name)
-            if waiting is None or name not in live:
+            if waiting is None:
                 continue
-            for left in in_parts(self._take_unclaimed(name, released, now_ns)) if looks_at_all else ():
-                due.append((name, ReleaseRecords(versions=left)))
-            ripe = (
-                waiting[client]
+            under_way = self._under_way[name]
+            if name not in live:
+                under_way.clear()
+                continue
+            clients = under_way.lost(now_ns=now_ns) if looks_at_all else []
+            untold = (
+                client
                 for client in (waiting if looks_at_all else fresh[name])
-                if client in waiting
-                and client not in lacking
-                and client not in released
-                and self._is_ripe(client, live, now_ns)
+                if client in waiting and client not in under_way and is_ripe(client)
             )
-            versions = tuple(islice(ripe, CLIENTS_A_MESSAGE_MAX))
-            if versions:
-                due.append((name, DropRecords(versions=versions)))
+            clients += islice(untold, CLIENTS_A_MESSAGE_MAX if len(under_way) < UNDER_WAY_MAX else 0)
+            versions = []
+            for client in clients:
+                if is_ripe(client):
+                    under_way.sent(client, now_ns=now_ns)
+                    versions.append(waiting[client])
+                else:
+                    under_way.forget(client)
+            due += [(name, DropRecords(versions=part)) for part in in_parts(versions)]
         return due
 
     def _take_unclaimed(
@@ -172,7 +198,7 @@ class Drops:
         elif self._due_ns is not None:
             self._due_ns = min(self._due_ns, self._told_ns + _GATHER_NS)
 
-    def _is_ripe(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
+    def _is_handed_over(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
         """False for a drop that waits for the new owner."""
         successor, due_ns = self._successors.get(client, (None, 0))
         return successor is None or (now_ns >= due_ns and successor in live)

@@ -520,8 +520,10 @@ class Replicator:
         if delivery is not None:
             delivery.counters.acknowledged(number, now_ns=now_ns)
 
-    def hear_drops_acknowledged(self, sender: GatewayName, versions: tuple[RecordVersion, ...]) -> None:
-        self._drops.acknowledged(sender, versions)
+    def hear_drops_acknowledged(
+        self, sender: GatewayName, versions: tuple[RecordVersion, ...], *, now_ns: int
+    ) -> None:
+        self._drops.acknowledged(sender, versions, now_ns=now_ns)
 
     def has_copies_at(self, gateway: GatewayName) -> bool:
         """True if it has copies of our records, or is to get some."""

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from gossipsa.identifiers import ClientId
 
+UNDER_WAY_MAX = 1_024
+"""Of short words about clients: others wait for room."""
 _MANY = 8
 """To repeat fewer keeps nobody busy."""
 _INTERVALS_MAX = 8
@@ -64,6 +66,11 @@ class UnderWay:
     def forget(self, client: ClientId) -> None:
         self._sent_ns.pop(client, None)
         self._repeated.discard(client)
+
+    def clear(self) -> None:
+        """The gateway is gone: nothing will be acknowledged."""
+        self._sent_ns.clear()
+        self._repeated.clear()
 
     def acknowledged(self, client: ClientId, *, now_ns: int) -> None:
         """What was sent last of it has arrived."""

@@ -26,7 +26,6 @@ from gossipsa.swim.outputs import (
 from gossipsa.swim.settings import NEVER_NS, SECOND_NS, SwimSettings
 from gossipsa.swim.suspicion import Suspicion
 
-
 LEAST_FOR_NS = 30_000_000_000
 """The shortest round trip counts for once to twice as long: longer than a takeover keeps gateways busy."""
 

@@ -11,7 +11,7 @@ from itertools import islice
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, in_parts
-from gossipsa.replication.under_way import UnderWay
+from gossipsa.replication.under_way import UNDER_WAY_MAX, UnderWay
 from gossipsa.takeover.messages import (
     AcknowledgeOwnership,
     AnnounceOwnership,
@@ -23,7 +23,6 @@ _RESEND_NS = 500_000_000
 _COPIES_NS = 50_000_000
 """Until we look again whether there are copies."""
 _LOOKED_AT_AT_ONCE = 1_024
-_UNDER_WAY_MAX = 1_024
 _PATIENCE_NS = 3_000_000_000
 """Longer than it takes to find a replica dead, and choose another one."""
 
@@ -42,7 +41,7 @@ class _Announcements:
     @property
     def has_next(self) -> bool:
         """True if something waits, and there is room for it."""
-        return bool(self.waiting) and len(self.under_way) < _UNDER_WAY_MAX
+        return bool(self.waiting) and len(self.under_way) < UNDER_WAY_MAX
 
     def next_deadline_ns(self) -> int | None:
         return earliest(self.due_ns if self.has_next else None, self.under_way.next_deadline_ns())

@@ -80,7 +80,7 @@ class Pair:
                 elif isinstance(message, DropRecords):
                     for version in message.versions:
                         self.store.drop(version.client, version.epoch)
-                    self.owner.hear_drops_acknowledged(REPLICA.gateway, message.versions)
+                    self.owner.hear_drops_acknowledged(REPLICA.gateway, message.versions, now_ns=self.now_ns)
             if not sent:
                 return
 

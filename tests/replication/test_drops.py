@@ -20,9 +20,9 @@ def test_word_that_an_old_version_was_dropped_does_not_stand_for_a_newer_one() -
     drops.add(HOLDER, version(15))
     assert drops.take_due({HOLDER}, now_ns=0) == [(HOLDER, DropRecords(versions=(version(15),)))]
     drops.add(HOLDER, version(17))
-    drops.acknowledged(HOLDER, (version(15),))
+    drops.acknowledged(HOLDER, (version(15),), now_ns=1)
     assert drops.take_due({HOLDER}, now_ns=2) == [(HOLDER, DropRecords(versions=(version(17),)))]
-    drops.acknowledged(HOLDER, (version(17),))
+    drops.acknowledged(HOLDER, (version(17),), now_ns=3)
     assert drops.take_due({HOLDER}, now_ns=4) == []
 
 
@@ -44,7 +44,7 @@ def test_drops_that_come_one_by_one_are_told_at_once_and_not_all_again_for_each(
         ((_, message),) = drops.take_due({HOLDER}, now_ns=number * _SECOND_NS // many)
         assert new in message.versions
         told += len(message.versions)
-    assert told < 10 * many
+    assert told == many
 
 
 def test_release_of_a_client_that_nobody_takes_is_repeated_for_a_minute() -> None:

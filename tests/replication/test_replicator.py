@@ -88,7 +88,7 @@ class Mesh:
                     for version in dropped:
                         store.drop(version.client, version.epoch)
                     if not answers_lost:
-                        self.owner.hear_drops_acknowledged(to, dropped)
+                        self.owner.hear_drops_acknowledged(to, dropped, now_ns=self.now_ns)
                 case UpdateCounters(number=number, updates=updates):
                     for update in updates:
                         store.update_counters(update)
