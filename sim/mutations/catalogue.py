@@ -107,7 +107,7 @@ def _place_once(replicator: Replicator, shards: Any, *, alive: Any, **more: Any)
     return _PLACE(replicator, replicator._shards if chosen else shards, alive=alive, **more)
 
 
-def _any_acknowledgement_will_do(replicator: Replicator, sender: Any, message: Any) -> Any:
+def _any_acknowledgement_will_do(replicator: Replicator, sender: Any, message: Any, **_: int) -> Any:
     for version in message.versions:
         owned = replicator.get(version.client)
         if owned is not None and sender in owned.copies:

@@ -367,7 +367,7 @@ def test_announcements_about_owners_that_nobody_knows_are_ignored(rig: Rig, evil
             ),
         )
     found = containers_of(rig.core)
-    assert found["Announcer.waiting"] <= len(OTHERS)
+    assert found["Announcer.to"] <= len(OTHERS)
     assert_whole(rig)
 
 

@@ -401,6 +401,8 @@ def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, 
     roamed.hear(OfferOutcome.GAVE_UP, remote=Endpoint(IPv4Address("172.16.5.6"), 4500))
     due_ns = roamed.next_deadline_ns()
     assert due_ns is not None
+    # One that was told to come, and is heard there, is not waited for.
+    assert (due_ns <= roamed.now_ns) == was_told
     # The core does that first: what was heard meanwhile still counts afterwards.
     roamed.owner.deadlines.tick(now_ns=due_ns)
     roamed.pass_time()
