@@ -310,6 +310,8 @@ class Clients:
                 if (ours := self._cases.ours(client)) is not None:
                     if is_new:
                         self._ike_windows.found(ours, now_ns=now_ns)
+                        for taker in self._adoption.callers_of(ours, now_ns=now_ns):
+                            self._calls_back.left_to_us(client, taker, now_ns=now_ns)
                     self._ike_windows.changed(ours, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
                 self._own_clients.deleted(client)
@@ -588,7 +590,7 @@ class Clients:
         """
         # Clients of an earlier boot are found again.
         self._adoption.finish(has_joined=has_joined, now_ns=now_ns)
-        for caller, client in self._adoption.take_called():
+        for caller, client in self._adoption.take_called(now_ns=now_ns):
             self._calls_back.left_to_us(client, caller, now_ns=now_ns)
         # Whoever may be elsewhere is asked; whoever waits for a slot, or for an address, gets it.
         self._rules.before_slots(now_ns=now_ns)

@@ -71,7 +71,7 @@ class CalledOwners:
         told_ns = self._told_ns.pop(name, None)
         if told_ns is not None and now_ns - told_ns < _CALLING_BACK_NS:
             self._to_tell_again[name] = None
-        self._forget_ours(name)
+        self.gateway_alive(name, now_ns=now_ns)
 
     def _forget_ours(self, name: GatewayName) -> None:
         self._alive_ns.pop(name, None)

@@ -59,6 +59,8 @@ LOOKED_AT_AT_ONCE = 4_096
 """Records that came back: some 10 ms of work."""
 SETTLED_AT_ONCE = 128
 """Clients owned or released: the same."""
+FOUND_WITHIN_NS = 20_000_000_000
+"""After the first word of the IKE daemon: until then it has told of all that it had before our start."""
 
 
 class Adoption(Part):
@@ -102,6 +104,8 @@ class Adoption(Part):
         """Clients that nothing serves, here or elsewhere."""
         self._callers: dict[Holder, tuple[ClientId, ...]] = {}
         """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
+        self._callers_of_any: dict[Holder, int] = {}
+        """Those of them that may have called whoever is found, and until when."""
         self._present_ids: dict[ClientId, ClientId] = {}
         """Of clients whose records came too late, by the ids of those."""
         self._released_at: dict[IpAddress, tuple[Holder, ...]] = {}
@@ -221,17 +225,24 @@ class Adoption(Part):
         """An earlier boot of a gateway died before it could tell whom of our clients it had called."""
         self._callers[caller] = self._replicator.take_lost(caller)
 
-    def take_called(self) -> Iterator[tuple[Holder, ClientId]]:
+    def take_called(self, *, now_ns: int) -> Iterator[tuple[Holder, ClientId]]:
         """Once it is known which clients are here: those to call back, unless they speak, as if each caller
         had left them to us. One that had no records of ours in our time called them before that: it may have
         been any of those that were found again."""
         if not self.has_settled or not self._callers:
             return
         callers, self._callers = self._callers, {}
-        found = [case.client for case in self._cases.all_ours() if case.installed.found_ns is not None]
+        found = [case.client for case in self._cases.all_ours() if _was_found(case)]
         for caller, lost in callers.items():
+            if not lost:
+                self._callers_of_any[caller] = now_ns + FOUND_WITHIN_NS
             for client in lost or found:
                 yield caller, client
+
+    def callers_of(self, case: Case, *, now_ns: int) -> tuple[Holder, ...]:
+        """The same of a client that is new to us: it may have been there before, and have no record."""
+        self._callers_of_any = {each: ns for each, ns in self._callers_of_any.items() if now_ns < ns}
+        return tuple(self._callers_of_any) if _was_found(case) else ()
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
         """A taker tells of its call by the id that its copy has."""
@@ -435,6 +446,14 @@ class Adoption(Part):
         for name in dict.fromkeys(self._holders(record)):
             if name in self._keyring:
                 self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
+
+
+def _was_found(case: Case) -> bool:
+    """True for a client that an earlier boot may have left here, with a record or without. One that has just
+    connected looks the same for a moment: to call it back does no harm."""
+    record = case.record
+    is_without_record = record.state.is_bare or record.found_ike_sa == case.ike_sa.spis
+    return is_without_record or case.installed.found_ns is not None
 
 
 def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:

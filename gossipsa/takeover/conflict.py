@@ -146,7 +146,7 @@ class Conflicts(Part):
         record = case.record
         if last_redirect is not None:
             record = msgspec.structs.replace(record, last_redirect=last_redirect)
-        # Another one that is open is with a lower epoch than ours will be, or comes up again.
+        contest = case.whereabouts.contest
         self._settle(case)
         counter = max(record.epoch.counter, rival.epoch.counter)
         former = (rival.gateway, *case.owned.former, *(holder.gateway for holder in record.replicas))
@@ -157,15 +157,23 @@ class Conflicts(Part):
             lost.succeeded_by(self._me.gateway, Epoch.above(counter, self._me.boot)), former=former
         )
         self._outbox.report("owner-asserted", client=record.client, gateway=rival.gateway)
+        if contest is not None and contest.rival.gateway != rival.gateway:
+            # One with the same id has a lower epoch than ours now, or comes up again. Others never would.
+            self._tell_under_its_id(case, contest.rival)
         if rival.connection is not None:
-            if not rival.is_same:
-                case.whereabouts.heard_beside = rival.connection.client
-            ownership = Ownership.under_another_id(rival.connection, case.record)
-            self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
+            self._tell_under_its_id(case, rival)
         elif all(holder.gateway != rival.gateway for holder in case.owned.copies):
             # It may be sending to the client: it does not wait until there are copies.
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
+
+    def _tell_under_its_id(self, case: Case, rival: Rival) -> None:
+        if rival.connection is None:
+            return
+        if not rival.is_same:
+            case.whereabouts.heard_beside = rival.connection.client
+        ownership = Ownership.under_another_id(rival.connection, case.record)
+        self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def give_up(self, case: Case, successor: Rival, *, is_certain: bool = False, now_ns: int) -> None:
         """A higher epoch owns the client (rule R5): SAs go first, and no DELETE is sent.

@@ -139,8 +139,9 @@ class Connections(Part):
             return
         predecessors = self._rivals_of(record)
         if known is None:
-            # New here need not be new: its owner may be asking in vain whether the client is there still.
-            is_newest = record.first_untaken is None
+            # New here need not be new: its owner may have had it for long, and placed it anew just now, or
+            # be asking in vain whether the client is there still.
+            is_newest = not record.counters and record.first_untaken is None
         else:
             is_newest = not predecessors or has_spoken(known.unpack().state, record.state)
         for old in predecessors:

@@ -22,6 +22,7 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
 from gossipsa.moves.calls_back import CallsBack
 from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
 from gossipsa.replication.peer_index import peer_keys
+from gossipsa.restart.adoption import FOUND_WITHIN_NS
 from gossipsa.takeover.announcer import Announcer
 from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import Conflicts
@@ -30,8 +31,6 @@ from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.takeovers import Takeovers
 from gossipsa.tickets.messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
 
-_FOUND_WITHIN_NS = 20_000_000_000
-"""After the first word of the IKE daemon: until then it has told of all that it had before our start."""
 _REPEAT_NS = 1_000_000_000
 
 
@@ -69,7 +68,7 @@ class Newcomers(Part):
         if self._replicator.keeps_copies:
             return
         if self._ends_ns is None:
-            self._ends_ns = now_ns + _FOUND_WITHIN_NS
+            self._ends_ns = now_ns + FOUND_WITHIN_NS
         case = self._cases.ours(client)
         if case is not None and (now_ns < self._ends_ns or case.record.found_ike_sa is not None):
             self._found[client] = None

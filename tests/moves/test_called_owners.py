@@ -77,3 +77,14 @@ def test_owner_that_began_anew_before_it_could_call_back_is_told_again(after_s: 
     for _ in range(3):
         boot.called.hear(ANEW, now_ns=after_s * 10**9)
     assert boot.outbox.messages == [(ALPHA.gateway, TellOfCalls())] * times
+
+
+def test_owner_that_began_anew_is_kept_until_it_has_heard_of_its_clients() -> None:
+    """Its IKE daemon may have them still, and we may die before there are copies."""
+    boot = Boot()
+    boot.called.add(ALPHA)
+    boot.called.gateway_restarted(ALPHA.gateway, now_ns=0)
+    boot.called.hear(ANEW, now_ns=3 * 10**9)
+    assert boot.kept() == [(ALPHA,)]
+    boot.called.hear(ANEW, now_ns=20 * 10**9)
+    assert boot.kept() == [(ALPHA,), ()]
