@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from random import Random
 from typing import Protocol
 
@@ -95,9 +96,14 @@ class SimulatedIkeDaemon:
         self._clock = clock
         self._random = random
         self._sessions: list[DaemonSession] = []
+        self._found: dict[IkeSpis, DaemonSession | None] = {}
+        """Who had an IKE_SA when it was last looked for."""
         self._stopped = False
-        self._policies: dict[Network, None] = {}
-        """Those that it made. Whoever else deletes one finds that it is not made anew."""
+        self._policies: Counter[Network] = Counter()
+        """Those that it made, and for how many clients. Whoever else deletes one finds that it is not made
+        anew."""
+        self._networks: dict[IkeSession, tuple[Network, ...]] = {}
+        """Behind each client."""
 
     def __iter__(self) -> Iterator[DaemonSession]:
         return iter(self._sessions)
@@ -184,7 +190,8 @@ class SimulatedIkeDaemon:
         """Drops a client without telling it."""
         known.session.close()
         self._sessions.remove(known)
-        self._keep_policies()
+        self._keep_policies(known.session, ())
+        del self._networks[known.session]
 
     def stop(self) -> None:
         """The process dies."""
@@ -202,20 +209,14 @@ class SimulatedIkeDaemon:
             if not header.is_response:
                 self._refuse(header, source, destination)
             return
-        spis = IkeSpis(header.spi_i, header.spi_r)
-        for known in self._sessions:
-            if known.session.knows(spis):
-                known.session.receive(header, data, source)
-                return
+        if (known := self._with_ike_sa(header)) is not None:
+            known.session.receive(header, data, source)
 
     # What its sessions ask for.
 
     def send_ike(self, data: bytes, remote: Endpoint) -> None:
-        spis = decode_header(data)
-        for known in self._sessions:
-            if known.session.knows(IkeSpis(spis.spi_i, spis.spi_r)):
-                self._world.send_ike_message(known.state.ike_sa.local, remote, data)
-                return
+        if (known := self._with_ike_sa(decode_header(data))) is not None:
+            self._world.send_ike_message(known.state.ike_sa.local, remote, data)
 
     def add_child(self, session: IkeSession, child: ChildSa, *, with_outbound: bool) -> None:
         outbound, inbound = self._sas(session, child)
@@ -232,7 +233,7 @@ class SimulatedIkeDaemon:
 
     def session_changed(self, session: IkeSession) -> None:
         if not self._stopped:
-            self._keep_policies()
+            self._keep_policies(session, session.state.children)
             self._world.client_changed(self._of(session))
 
     def session_moved(self, session: IkeSession, remote: Endpoint) -> None:
@@ -268,27 +269,37 @@ class SimulatedIkeDaemon:
             state, owner=self, clock=self._clock, random=self._random, is_passive=is_passive
         )
         self._sessions.append(added)
-        self._keep_policies()
+        self._keep_policies(added.session, state.children)
         return added
 
-    def _keep_policies(self) -> None:
+    def _keep_policies(self, session: IkeSession, children: Iterable[ChildSa]) -> None:
         """Every network behind a client has an outbound policy, from the first CHILD_SA to the last one."""
-        needed = {
-            covering_network(selector): None
-            for known in self._sessions
-            for child in known.state.children
-            for selector in child.remote_selectors
-        }
-        self._kernel.change_policies(
-            added=[network for network in needed if network not in self._policies],
-            deleted=[network for network in self._policies if network not in needed],
-        )
-        self._policies = needed
+        selectors = (selector for child in children for selector in child.remote_selectors)
+        before, needed = self._networks.get(session, ()), tuple(map(covering_network, selectors))
+        self._networks[session] = needed
+        if needed == before:
+            return
+        added = [network for network in needed if network not in self._policies]
+        self._policies.update(needed)
+        self._policies.subtract(before)
+        deleted = [network for network in dict.fromkeys(before) if not self._policies[network]]
+        for network in deleted:
+            del self._policies[network]
+        self._kernel.change_policies(added=added, deleted=deleted)
 
     def _tell_addresses(self, known: DaemonSession) -> None:
         if not self._stopped and known in self._sessions:
             known.has_told_addresses = True
             self._world.client_changed(known)
+
+    def _with_ike_sa(self, header: Header) -> DaemonSession | None:
+        spis = IkeSpis(header.spi_i, header.spi_r)
+        known = self._found.get(spis)
+        if known is None or known.session not in self._networks or not known.session.knows(spis):
+            known = self._found[spis] = next(
+                (each for each in self._sessions if each.session.knows(spis)), None
+            )
+        return known
 
     def _of(self, session: IkeSession) -> DaemonSession:
         return next(known for known in self._sessions if known.session is session)

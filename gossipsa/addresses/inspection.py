@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping
-
 from gossipsa.addresses.address import ServiceAddress
 from gossipsa.addresses.part import Part
 from gossipsa.addresses.states import State
 from gossipsa.addresses.status import AddressStatus
-from gossipsa.identifiers import IpAddress
 
 _S = 1_000_000_000
 
@@ -19,22 +15,16 @@ class AddressInspection(Part):
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """All that are known, in their order."""
-        counts: Counter[IpAddress] = Counter()
-        kept: dict[IpAddress, Counter[str]] = {}
-        if self._known.held():
-            counts, kept = self._clients.count(now_ns)
         homes = self._takers.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(
-            self._status(known, homes.get(address, ""), counts[address], kept.get(address, {}), now_ns)
+            self._status(known, homes.get(known.address, ""), now_ns)
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
-            for address in (known.address,)
         )
 
-    def _status(
-        self, known: ServiceAddress, home: str, clients: int, kept: Mapping[str, int], now_ns: int
-    ) -> AddressStatus:
+    def _status(self, known: ServiceAddress, home: str, now_ns: int) -> AddressStatus:
         others = [name for name in known.claims if self._peers.is_live(name)]
         if known.state is State.HELD:
+            clients, kept = self._clients.count(known.address, now_ns)
             return AddressStatus(
                 address=str(known.address),
                 home=home,

@@ -5,12 +5,15 @@ from __future__ import annotations
 from gossipsa.addresses.part import Part, Shared
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 from gossipsa.replication.messages import RecordVersion, ReleaseRecords, in_parts
+from gossipsa.replication.owned_record import OwnedRecord
 
 _MS = 1_000_000
 _COPYING_NS = 1_000 * _MS
 """Whoever has no copies by then gets none."""
 _LOOK_NS = 20 * _MS
 _REMIND_NS = 5_000 * _MS
+_REMINDED_AT_ONCE = 2_048
+"""Of very many, most are only waiting for their turn at the holder."""
 
 
 class _Released:
@@ -54,13 +57,17 @@ class Partings(Part):
         )
         for address in due:
             del self._ends_ns[address]
-            for name, version in self._clients.copies_of(address):
-                if name not in self._released:
-                    self._released[name] = _Released()
-                released = self._released[name]
-                released.versions[version.client] = version
-                released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
         return due
+
+    def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
+        """A client of such an address is about to be released."""
+        version = RecordVersion.of(owned.record)
+        for holder in owned.copies:
+            if holder.gateway not in self._released:
+                self._released[holder.gateway] = _Released()
+            released = self._released[holder.gateway]
+            released.versions[version.client] = version
+            released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
 
     def review(self, *, now_ns: int) -> None:
         """Called about each second."""
@@ -73,8 +80,11 @@ class Partings(Part):
             if not versions or now_ns >= released.end_ns:
                 del self._released[name]
             elif self._peers.is_live(name):
-                for part in in_parts(versions):
+                for part in in_parts(versions[:_REMINDED_AT_ONCE]):
                     self._outbox.send(name, ReleaseRecords(versions=part))
+                for version in versions[:_REMINDED_AT_ONCE]:
+                    # The others are next.
+                    released.versions[version.client] = released.versions.pop(version.client)
 
     def _is_copied(self, address: IpAddress) -> bool:
         holder = self._known.meet(address).holder

@@ -55,6 +55,7 @@ from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.restart.unused_routes import SETTLING_NS
 
 _MS = 1_000_000
@@ -143,6 +144,10 @@ class ServiceAddresses(Part):
     def take_left(self) -> tuple[IpAddress, ...]:
         """Addresses that we have given up since the last call: their clients speak to another gateway."""
         return self._partings.take_due(now_ns=self._now_ns)
+
+    def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
+        """One of those clients is about to be released: its replicas are reminded until somebody has it."""
+        self._partings.let_go(owned, now_ns=now_ns)
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses that we have got since the last call: their clients are ours to take, at once."""

@@ -138,6 +138,7 @@ class Clients:
             ledger=ledger,
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
+            backlog=self._backlog,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -169,7 +170,6 @@ class Clients:
             conflicts=conflicts,
             connections=connections,
             leased=self._addresses.check,
-            backlog=self._backlog,
         )
         self._kept_records = KeptRecords(
             shared,
@@ -378,7 +378,7 @@ class Clients:
                     for owned in self._replicator.owned()
                     for address in owned.record.virtual_addresses
                 )
-                self._own_clients.ike_daemon_started(resumed=resumed)
+                self._own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 self.fitness.means_changed()
                 self._unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped():
@@ -554,7 +554,7 @@ class Clients:
         """Whatever is due."""
         self.service_addresses.advance(now_ns)
         self.service_addresses.tick(now_ns=now_ns)
-        self._backlog.go_on()
+        self._backlog.go_on(now_ns=now_ns)
         self._adoption.tick(now_ns=now_ns)
         self._replicator.tick()
         self._cases.deadlines.tick(now_ns=now_ns)
@@ -604,10 +604,11 @@ class Clients:
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)
-            self._leave_clients_of(address)
+            # Its clients speak to another gateway since a moment, which takes them from their copies.
+            self._backlog.begin(self._leave, self._replicator.index.at(address), now_ns=now_ns)
         for address, rival in self.service_addresses.take_regained().items():
-            call_back = partial(self._calls_back.left_to_us, by=rival, now_ns=now_ns)
-            self._backlog.begin(call_back, self._clients_at(address))
+            call_back = partial(self._call_back, rival)
+            self._backlog.begin(call_back, self._replicator.index.at(address), now_ns=now_ns)
         for address, replicas in self._adoption.take_released_at().items():
             self.service_addresses.clients_released(address, replicas, now_ns=now_ns)
         self.service_addresses.finish(now_ns=now_ns)
@@ -666,7 +667,7 @@ class Clients:
         """True for a client with which a takeover of ours has begun."""
         return self._coordinator.state_of(client) is not None
 
-    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...]]]:
+    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...], int]]:
         return self._coordinator.awaited()
 
     def _knocked(self, event: Knocked, now_ns: int) -> None:
@@ -682,22 +683,15 @@ class Clients:
             self._rekeys.replace_keys(case, now_ns=now_ns)
             self._awaited_keys.asked(case, now_ns=now_ns)
 
-    def _leave_clients_of(self, address: IpAddress) -> None:
-        """They speak to another gateway since a moment, which takes them from their copies."""
-        self._backlog.begin(self._leave, self._clients_at(address))
+    def _call_back(self, rival: Holder, client: ClientId, now_ns: int) -> None:
+        self._calls_back.left_to_us(client, rival, now_ns=now_ns)
 
-    def _clients_at(self, address: IpAddress) -> list[ClientId]:
-        return [
-            owned.record.client
-            for owned in self._replicator.owned()
-            if owned.record.state.ike_sa.local.address == address
-        ]
-
-    def _leave(self, client: ClientId) -> None:
+    def _leave(self, client: ClientId, now_ns: int) -> None:
         owned = self._replicator.get(client)
         if owned is not None and not self.service_addresses.places.is_here(
             owned.record.state.ike_sa.local.address
         ):
+            self.service_addresses.let_go(owned, now_ns=now_ns)
             self._adoption.lost(client, owned.record.epoch)
 
     def _ike_received(self, event: inputs.IkeReceived, now_ns: int) -> None:

@@ -19,6 +19,9 @@ class Peers(Protocol):
     def is_live(self, name: GatewayName) -> bool:
         """Not known to have failed or left: alive or suspected."""
 
+    def has_left(self, name: GatewayName) -> bool:
+        """It said goodbye: its clients have stayed with its IKE daemon."""
+
     def live(self) -> tuple[GatewayName, ...]:
         """All that are live."""
 

@@ -81,10 +81,11 @@ class Timers(Generic[K]):
             heappop(heap)
 
 
-_AT_ONCE = 256
+BACKLOG_AT_ONCE = 128
+"""Some 6 ms of the dearest job."""
 
-Job = Callable[[ClientId], None]
-"""What is done with a client, if that still makes sense when its turn comes."""
+Job = Callable[[ClientId, int], None]
+"""What is done with a client, if that still makes sense when its turn comes. It is told the time."""
 
 
 class Backlog:
@@ -97,20 +98,20 @@ class Backlog:
         """True if there is more to do, at once."""
         return bool(self._jobs)
 
-    def begin(self, job: Job, clients: Iterable[ClientId]) -> None:
+    def begin(self, job: Job, clients: Iterable[ClientId], *, now_ns: int) -> None:
         """Does the first part now."""
         self._jobs.setdefault(job, {}).update(dict.fromkeys(clients))
-        self._do_some(job)
+        self._do_some(job, now_ns)
 
-    def go_on(self) -> None:
+    def go_on(self, *, now_ns: int) -> None:
         """Does the next part of the oldest job."""
         if self._jobs:
-            self._do_some(next(iter(self._jobs)))
+            self._do_some(next(iter(self._jobs)), now_ns)
 
-    def _do_some(self, job: Job) -> None:
+    def _do_some(self, job: Job, now_ns: int) -> None:
         waiting = self._jobs[job]
-        for client in tuple(islice(waiting, _AT_ONCE)):
+        for client in tuple(islice(waiting, BACKLOG_AT_ONCE)):
             del waiting[client]
-            job(client)
+            job(client, now_ns)
         if not waiting:
             del self._jobs[job]

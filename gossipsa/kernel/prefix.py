@@ -61,8 +61,3 @@ def host_prefix(address: IpAddress) -> Prefix:
     """That of one address."""
     width = _IPV4_BITS if isinstance(address, IPv4Address) else _IPV6_BITS
     return Prefix(width, width, int(address))
-
-
-def prefix_of(network: Network) -> Prefix:
-    width, length = network.max_prefixlen, network.prefixlen
-    return Prefix(width, length, int(network.network_address) >> width - length)

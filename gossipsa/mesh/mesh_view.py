@@ -54,6 +54,9 @@ class MeshView:
     def is_live(self, name: GatewayName) -> bool:
         return self._swim.is_live(name)
 
+    def has_left(self, name: GatewayName) -> bool:
+        return self._swim.state(name) is MemberState.LEFT
+
     def live(self) -> tuple[GatewayName, ...]:
         return tuple(holder.gateway for holder in self._swim.live_holders())
 

@@ -132,11 +132,15 @@ class CallsBack(Part):
             self._cases.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
     def _end_call(self, case: Case, call: Call) -> None:
-        """The taker left the client to us. The first word of it counts."""
+        """The taker left the client to us. Of each taker the first word counts."""
         known, case.open_call = case.ended_call, None
         if known is None or (call.was_told and not known.was_told):
             case.ended_call = call
             self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
+        elif call.was_told and call.taker != known.taker:
+            # That the client was heard since the first call says nothing of this one.
+            next_message_id = max(call.next_message_id, known.next_message_id)
+            case.ended_call = msgspec.structs.replace(call, next_message_id=next_message_id)
         elif known.was_told and not call.was_told:
             # It was told to come, and is heard elsewhere: there is nothing to wait for.
             self._hurry(case)

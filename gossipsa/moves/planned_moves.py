@@ -20,7 +20,8 @@ from gossipsa.takeover.part import Part, Shared
 _MS = 1_000_000
 _DRAIN_INTERVAL_NS = 200 * _MS
 _SEARCH_INTERVAL_NS = 1_000 * _MS
-_RETURNING_MAX = 256
+_SEARCH_STEP_NS = 100 * _MS
+_SEARCHED_AT_ONCE = 256
 _SHARING = 6
 LOOKED_AT_AT_ONCE = 1_024
 """Some 3 ms of work: of very many clients, those that cannot be moved now are looked at again and again."""
@@ -52,6 +53,7 @@ class PlannedMoves(Part):
         """How many of our clients a drain has looked at since it last began with the first one."""
         self._back_since_ns: dict[GatewayName, int] = {}
         self._returning: deque[ClientId] = deque()
+        self._unsearched: deque[ClientId] = deque()
         self._due_ns: int | None = None
         self._wishes: dict[ClientId, tuple[GatewayName | None, int]] = {}
         """Where to, and until when it is tried."""
@@ -149,7 +151,7 @@ class PlannedMoves(Part):
         if not self._returning:
             self._search(now_ns)
         if not self._returning:
-            self._due_ns = now_ns + _SEARCH_INTERVAL_NS
+            self._due_ns = now_ns + (_SEARCH_STEP_NS if self._unsearched else _SEARCH_INTERVAL_NS)
             return
         self._due_ns = now_ns + self._settings.return_interval_ns
         client = self._returning.popleft()
@@ -161,13 +163,15 @@ class PlannedMoves(Part):
             self._returning.append(client)
 
     def _search(self, now_ns: int) -> None:
-        for record in self._replicator.away():
-            if len(self._returning) >= _RETURNING_MAX:
-                break
-            if self._home_of(record, now_ns) is not None and self._handovers.may_try(
-                record.client, now_ns=now_ns
-            ):
-                self._returning.append(record.client)
+        """Looks at the next few of those that are away."""
+        if not self._unsearched:
+            self._unsearched.extend(record.client for record in self._replicator.away())
+        for _ in range(min(_SEARCHED_AT_ONCE, len(self._unsearched))):
+            client = self._unsearched.popleft()
+            owned = self._replicator.get(client)
+            has_home = owned is not None and self._home_of(owned.record, now_ns) is not None
+            if has_home and self._handovers.may_try(client, now_ns=now_ns):
+                self._returning.append(client)
 
     def _home_of(self, record: ClientRecord, now_ns: int) -> Holder | None:
         """The client's home, if that is another gateway and has been well for long enough, and the client

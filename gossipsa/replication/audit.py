@@ -49,6 +49,7 @@ _RETURN_WAIT_NS = 5_000 * _MS
 _ANSWER_WAIT_NS = 5_000 * _MS
 _RECORDS_A_QUESTION_MAX = 1_024
 """So many records are hashed in 2 ms, and put into cells in 8 ms if very many of them differ."""
+_DEARER_IF_DIFFERENT = 4
 _AUDITS_MAX = 64
 """Questions open at once."""
 _CELLS_A_SYMBOL = 1.6
@@ -197,10 +198,11 @@ class Auditor:
                 continue
             salt = self._entropy(SALT_BYTES)
             shards, prints, hashed = [], [], 0
+            surplus = _DEARER_IF_DIFFERENT * self._replicator.surplus_at(holder) // SHARD_COUNT
             while waiting and hashed < _RECORDS_A_QUESTION_MAX:
                 shard = waiting.popleft()
                 symbols = [symbol_of(each, salt) for each in self._replicator.versions_sent(holder, shard)]
-                hashed += len(symbols)
+                hashed += len(symbols) + surplus
                 shards.append(shard)
                 prints.append(fingerprint(symbols))
             if not waiting:

@@ -93,6 +93,9 @@ class Drops:
         """Whose records a gateway is yet to drop."""
         return tuple(self._versions.get(gateway, ()))
 
+    def count_at(self, gateway: GatewayName) -> int:
+        return len(self._versions.get(gateway, ()))
+
     def wait_for(self, client: ClientId, successor: GatewayName, *, now_ns: int) -> None:
         """A client has a new owner: it gets a moment to have copies of its own, and as long as it does not
         live the old ones are better than none."""

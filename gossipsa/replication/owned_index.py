@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
@@ -11,7 +11,10 @@ from gossipsa.replication.peer_index import PeerKeys, packed_addresses, peer_key
 
 
 class OwnedIndex:
-    """Finds owned clients by IKE_SA, inbound SPI, virtual address and peer. `Replicator` keeps it."""
+    """Finds owned clients by IKE_SA, inbound SPI, virtual address, peer, and the address that they speak to.
+
+    `Replicator` keeps it.
+    """
 
     def __init__(self) -> None:
         self._by_ike_sa: ClientIndex[bytes] = ClientIndex()
@@ -21,6 +24,8 @@ class OwnedIndex:
         """By virtual address, packed."""
         self._peers: ClientIndex[bytes] = ClientIndex()
         self._peer_keys: dict[ClientId, PeerKeys] = {}
+        self._at: dict[bytes, dict[ClientId, None]] = {}
+        """By our own address, packed: few have very many."""
         self._came: dict[ClientId, None] = {}
 
     def replace(self, client: ClientId, before: ClientState | None, after: ClientState | None) -> None:
@@ -28,6 +33,7 @@ class OwnedIndex:
         self._by_ike_sa.replace(client, _responder_spis(before), _responder_spis(after))
         self._by_inbound_spi.replace(client, _inbound_spis(before), _inbound_spis(after))
         self._by_address.replace(client, packed_addresses(before), packed_addresses(after))
+        self._move(client, _own_address(before), _own_address(after))
         peers, more = self.peer_keys_of(client), peer_keys(after)
         self._peers.replace(client, peers, more)
         if after is None:
@@ -36,6 +42,20 @@ class OwnedIndex:
         elif peers != more:
             self._peer_keys[client] = more
             self._came[client] = None
+
+    def _move(self, client: ClientId, before: bytes | None, after: bytes | None) -> None:
+        if before == after:
+            return
+        if before is not None:
+            del self._at[before][client]
+            if not self._at[before]:
+                del self._at[before]
+        if after is not None:
+            self._at.setdefault(after, {})[client] = None
+
+    def at(self, address: IpAddress) -> Collection[ClientId]:
+        """The clients that speak to an address of ours. Not a copy."""
+        return self._at.get(address.packed, ())
 
     def peer_keys_of(self, client: ClientId) -> PeerKeys:
         """`peer_keys` of an owned client, without computing them; none of any other."""
@@ -69,6 +89,10 @@ class OwnedIndex:
         is here of the same peer has to be looked at."""
         came, self._came = tuple(self._came), {}
         return came
+
+
+def _own_address(state: ClientState | None) -> bytes | None:
+    return state.ike_sa.local.address.packed if state is not None else None
 
 
 def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:

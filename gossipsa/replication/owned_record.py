@@ -60,6 +60,11 @@ class OwnedRecord(msgspec.Struct, gc=False):
         """Who has its latest version, and could take the client over."""
         return tuple(holder for holder in self.acknowledged_by() if holder not in self.refusals)
 
+    def could_be_taken_by(self, holder: Holder) -> bool:
+        """True for one of `takers`."""
+        copy = self.copies.get(holder)
+        return copy is not None and copy.acknowledged == self.record.sequence and holder not in self.refusals
+
     def usable_copies(self) -> int:
         """How many could take the client over with its latest version."""
         if self.refusals:

@@ -140,6 +140,10 @@ class Replicator:
     def owned(self) -> Iterator[OwnedRecord]:
         return iter(self._owned.values())
 
+    def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
+        """Those that speak to an address."""
+        return map(self._owned.__getitem__, self.index.at(address))
+
     def shards(self) -> list[int]:
         """Those of our shards that have clients."""
         return [shard for shard, clients in enumerate(self._in_shard) if clients]
@@ -573,6 +577,10 @@ class Replicator:
             return False
         self._drops.add(holder.gateway, version)
         return True
+
+    def surplus_at(self, holder: Holder) -> int:
+        """How many records a replica may have besides those that belong there, about."""
+        return len(self._released) + self._drops.count_at(holder.gateway)
 
     def has_caught_up(self, holder: Holder) -> bool:
         """False for a replica that is yet to be told of very many records, or to acknowledge them."""

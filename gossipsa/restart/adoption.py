@@ -55,9 +55,9 @@ from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.states import INSTALLED
 from gossipsa.wire.keyring import Keyring
 
-LOOKED_AT_AT_ONCE = 4_096
+LOOKED_AT_AT_ONCE = 1_024
 """Records that came back: some 10 ms of work."""
-SETTLED_AT_ONCE = 128
+SETTLED_AT_ONCE = 96
 """Clients owned or released: the same."""
 FOUND_WITHIN_NS = 20_000_000_000
 """After the first word of the IKE daemon: until then it has told of all that it had before our start."""

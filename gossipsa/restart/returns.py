@@ -17,9 +17,9 @@ from gossipsa.takeover.part import Part
 from gossipsa.takeover.states import PAST_CLAIM
 
 _RETURN_RECORDS_MAX = 64
-_RETURNED_AT_ONCE = 1_024
-"""Some 20 ms of work, and 600 kB for the stream to the gateway that asks."""
-_LOOKED_AT_AT_ONCE = 16_384
+_RETURNED_AT_ONCE = 256
+"""Some 8 ms of work, and 150 kB for the stream to the gateway that asks."""
+_LOOKED_AT_AT_ONCE = 8_192
 
 
 class Returns(Part):

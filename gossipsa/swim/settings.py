@@ -16,6 +16,7 @@ SECOND_NS = 1_000 * MILLISECOND_NS
 HOUR_NS = 3_600 * SECOND_NS
 NEVER_NS = -(1 << 62)
 """Earlier than any clock."""
+_WATCHED_AT_FULL_RATE = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,11 +26,12 @@ class SwimSettings:
     probe_interval_ns: int = 500 * MILLISECOND_NS
     """SWIM's protocol period: without neighbours, the time between two probes of the round robin."""
     watch_interval_ns: int = 110 * MILLISECOND_NS
-    """Silence of a watched gateway after which it is probed. Shorter detects sooner and costs packets."""
+    """Silence of a watched gateway after which it is probed. Shorter detects sooner and costs packets.
+    More than three share the probes of three: see `watch_interval_among`."""
     watched_max: int = 6
     """Gateways watched at once; more are ignored."""
     neighbours: int = 2
-    """Members next to us in the circle, each probed when it was silent for `neighbour_interval_ns`, or longer
+    """Members next to us in the circle, each probed when it was silent for a protocol period, or longer
     while we are not well. With 0 there is the round robin only, as in SWIM."""
 
     ping_attempts: int = 8
@@ -134,10 +136,11 @@ class SwimSettings:
         for holds, message in RELATIONS:
             _require(holds(self), message)
 
-    @property
-    def neighbour_interval_ns(self) -> int:
-        """Neighbours find nearly all deaths, and the round robin has its turn more rarely for it."""
-        return self.probe_interval_ns * 2 // 3
+    def watch_interval_among(self, watched: int) -> int:
+        """Who holds copies of many gateways holds few of each: these have as many other watchers, and the
+        first one that finds a death is enough."""
+        shared_ns = self.watch_interval_ns * max(watched, _WATCHED_AT_FULL_RATE) // _WATCHED_AT_FULL_RATE
+        return min(shared_ns, self.probe_interval_ns)
 
     @property
     def probe_min_ns(self) -> int:

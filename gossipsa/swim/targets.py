@@ -339,8 +339,8 @@ class WatchList:
     def _watch(self, now_ns: int) -> None:
         known, self.beats = self.beats, {}
         for names, interval_ns in (
-            (self.close, self._settings.watch_interval_ns),
-            (self._neighbours, self._settings.neighbour_interval_ns),
+            (self.close, self._settings.watch_interval_among(len(self.close))),
+            (self._neighbours, self._settings.probe_interval_ns),
         ):
             for name in names:
                 if name in self.beats:

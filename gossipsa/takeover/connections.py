@@ -112,7 +112,7 @@ class Connections(Part):
                 if is_new:
                     # It decides by whom the client is heard.
                     self._claim(old, case.record)
-            elif not self._had_several(old):
+            elif self._is_ended_by(old, case.record):
                 self._end(old, case.record, now_ns)
 
     def kept(self, record: ClientRecord, *, known: PackedRecord | None, now_ns: int) -> None:
@@ -151,7 +151,7 @@ class Connections(Part):
             if self._has_living_owner(old):
                 if known is None:
                     self._claim(old, record)
-            elif is_newest and not self._had_several(old):
+            elif is_newest and self._is_ended_by(old, record):
                 self._end(old, record, now_ns)
 
     def hear_of_ike_sa(self, other: Ownership, *, now_ns: int) -> None:
@@ -208,6 +208,13 @@ class Connections(Part):
         """Records kept here that may be of the same connection, before or after it was made anew."""
         others = self._store.predecessors(record, keys)
         return tuple(other for other in others if may_be_one(other.state, record.state)) if others else ()
+
+    def _is_ended_by(self, old: ClientRecord, new: ClientRecord) -> bool:
+        """Whether a record of a gateway that is not there is needed no more."""
+        if self._peers.has_left(old.owner) and old.state.shares_ike_sa(new.state):
+            # Two IKE daemons have it, and the client may well be at that one: its owner finds it by this.
+            return False
+        return not self._had_several(old)
 
     def _had_several(self, record: ClientRecord) -> bool:
         """True if the gateway that fell silent had more connections of the peer: only the peer knows which of

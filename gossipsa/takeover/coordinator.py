@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from gossipsa.core.effects import CloseWindow
 from gossipsa.core.timers import earliest
@@ -21,12 +22,15 @@ from gossipsa.takeover.announcer import Announcer
 from gossipsa.takeover.case import Case
 from gossipsa.takeover.claims import Claims
 from gossipsa.takeover.dead_gateways import DeadGateways
-from gossipsa.takeover.messages import CloseWindows, EndClaims, Offer, OfferClients, OfferOutcome
+from gossipsa.takeover.messages import EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.states import Event, State
 from gossipsa.takeover.takeovers import Takeovers
 from gossipsa.takeover.turns import Turns
+
+_IDLE = frozenset({State.WAITING, State.YIELDED, State.HELD})
+"""There may be very many in these states: nothing of them is installed, or claimed."""
 
 
 class Coordinator(Part):
@@ -73,13 +77,17 @@ class Coordinator(Part):
             if self._cases.being_taken(client) is None:
                 yield client, State.WAITING
 
-    def awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...]]]:
-        """To which address each of those speaks, and its replicas; but for who was called in vain."""
-        for client, _ in self.states():
-            kept, case = self._store.peek(client), self._cases.being_taken(client)
-            is_tried = case is not None and case.attempt.held_until_ns is not None
-            if kept is not None and not is_tried:
-                yield kept.address, kept.replicas
+    def awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...], int]]:
+        """To which address those speak, their replicas, and how many; but for who was called in vain."""
+        begun = {case.client: case.attempt.held_until_ns is None for case in self._cases.takeovers()}
+        clients = [client for client, is_untried in begun.items() if is_untried]
+        copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
+        copies += self._dead_gateways.unbegun_copies(but=begun)
+        # Records share these two objects: to compare them by value would take most of the time.
+        keys = [(id(kept.address), id(kept.replicas)) for kept in copies]
+        alike = dict(zip(keys, copies, strict=True))
+        for key, count in Counter(keys).items():
+            yield alike[key].address, alike[key].replicas, count
 
     def count_states(self) -> Counter[State]:
         """Of clients that have a copy here. Those that wait may be very many, and are not looked at."""
@@ -139,13 +147,24 @@ class Coordinator(Part):
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         """It learns of a client of its own that may obey us: we may die meanwhile."""
         self._dead_gateways.forget(name)
+        idle = []
         for case in self._cases.takeovers():
             attempt = case.attempt
             if attempt.owner != name or attempt.released or attempt.consented:
                 continue
+            if case.state in _IDLE:
+                idle.append(case.client)
+                continue
             may_obey = case.state is State.REDIRECTING or (case.state is State.REMOVING and not attempt.over)
             if may_obey and attempt.redirect is not None:
                 self._notices.tell_of_call(case, name, OfferOutcome.CALLED)
+            self._cases.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+        self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
+
+    def _leave_to_living_owner(self, client: ClientId, now_ns: int) -> None:
+        case = self._cases.being_taken(client)
+        is_idle = case is not None and case.state in _IDLE and not case.attempt.released
+        if case is not None and is_idle and self._peers.is_live(case.attempt.owner):
             self._cases.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
@@ -181,13 +200,18 @@ class Coordinator(Part):
     def address_came(self, address: IpAddress, *, now_ns: int) -> None:
         """Clients that speak to it hear nobody else: whoever was before us lets go of them."""
         self._dead_gateways.order_anew()
-        for case in self._cases.takeovers():
-            if case.state not in (State.WAITING, State.YIELDED, State.HELD):
-                continue
-            record = self._store.get(case.client)
-            if record is not None and record.state.ike_sa.local.address == address:
-                event = Event.TURN_CAME if case.state is State.WAITING else Event.RETRY_DUE
-                self._cases.fire(case, event, now_ns=now_ns)
+        idle = [case.client for case in self._cases.takeovers() if case.state in _IDLE]
+        idle.sort(key=self._store.activity, reverse=True)
+        self._backlog.begin(partial(self._take_at, address), idle, now_ns=now_ns)
+
+    def _take_at(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
+        case, kept = self._cases.being_taken(client), self._store.peek(client)
+        if case is None or kept is None or kept.address != address:
+            return
+        if case.state is State.WAITING:
+            self.takeovers.take_turn(case, now_ns)
+        elif case.state in _IDLE:
+            self._cases.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
     def address_left(self, address: IpAddress, *, now_ns: int) -> None:
         """Nobody hears us from there, or ever did: the next taker need not wait for us."""
@@ -287,7 +311,7 @@ class Coordinator(Part):
         elif counters and attempt.with_address and self._peers.is_alive(attempt.owner):
             # At its service address we got its packets without any answer of it, and its owner goes on.
             update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
-            self._outbox.send(attempt.owner, CloseWindows(updates=(update,)))
+            self._notices.close_windows(attempt.owner, update)
         if attempt.epoch == epoch:
             self._cases.fire(case, Event.REMOVED, now_ns=now_ns)
 

@@ -15,7 +15,7 @@ and not kept for ever.
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
 from gossipsa.core.effects import ProbeIke
@@ -23,6 +23,7 @@ from gossipsa.core.settings import TakeoverSettings
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
 from gossipsa.replication.obstacles import Obstacle, summarise
+from gossipsa.replication.packed_record import PackedRecord
 from gossipsa.takeover.part import Part, Shared
 from gossipsa.takeover.turns import Turns, Unbegun
 
@@ -72,6 +73,16 @@ class DeadGateways(Part):
     def __iter__(self) -> Iterator[ClientId]:
         """Clients that are yet to be begun with."""
         return (client for dead in self._gateways.values() for client in dead.unbegun if client in self)
+
+    def unbegun_copies(self, *, but: Container[ClientId]) -> list[PackedRecord]:
+        """The records of those."""
+        peek = self._store.peek
+        return [
+            kept
+            for name, dead in self._gateways.items()
+            for client in dead.unbegun
+            if client not in but and (kept := peek(client)) is not None and kept.owner == name
+        ]
 
     def count_unbegun(self, begun: Counter[GatewayName]) -> int:
         """How many those are, if so many copies of each owner have a takeover."""

@@ -16,7 +16,7 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.messages import CounterUpdate
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Case, Released, Rival
-from gossipsa.takeover.messages import AnswerOffers, CloseWindows, OfferAnswer, OfferOutcome
+from gossipsa.takeover.messages import OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
 
@@ -235,13 +235,8 @@ class Removals(Part):
         self._cases.note_changed(case)
         if owner.epoch < released.epoch:
             # We had taken the client from it, and nobody else is left to say so.
-            left = OfferAnswer(
-                client=client,
-                epoch=owner.epoch,
-                outcome=OfferOutcome.GAVE_UP,
-                next_message_id=released.next_message_id,
-            )
-            self._outbox.send(owner.gateway, AnswerOffers(answers=(left,)))
+            next_id = released.next_message_id
+            self._notices.tell_owner(owner.gateway, client, owner.epoch, OfferOutcome.GAVE_UP, next_id)
         if released.counters is None:
             self._await_numbers(case, owner)
         else:
@@ -254,4 +249,4 @@ class Removals(Part):
     def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
         if counters:
             update = CounterUpdate(client=client, epoch=owner.epoch, counters=counters)
-            self._outbox.send(owner.gateway, CloseWindows(updates=(update,)))
+            self._notices.close_windows(owner.gateway, update)

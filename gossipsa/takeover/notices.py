@@ -5,10 +5,18 @@ from __future__ import annotations
 from gossipsa.core.outbox import Outbox
 from gossipsa.core.peers import Peers
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
-from gossipsa.replication.messages import RecordVersion, ReturnRecords, in_parts
+from gossipsa.replication.messages import CounterUpdate, RecordVersion, ReturnRecords, in_parts
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Case
-from gossipsa.takeover.messages import AnswerOffers, Claim, ClientClaim, EndClaims, OfferAnswer, OfferOutcome
+from gossipsa.takeover.messages import (
+    AnswerOffers,
+    Claim,
+    ClientClaim,
+    CloseWindows,
+    EndClaims,
+    OfferAnswer,
+    OfferOutcome,
+)
 
 
 class Notices:
@@ -21,6 +29,7 @@ class Notices:
         """By holder, and by the owner that is thought dead."""
         self._ended: dict[GatewayName, list[RecordVersion]] = {}
         self._answers: dict[GatewayName, list[OfferAnswer]] = {}
+        self._last_numbers: dict[GatewayName, list[CounterUpdate]] = {}
 
     def claim(self, to: GatewayName, claim: ClientClaim, *, owner: GatewayName) -> None:
         """Asks a holder for a client of `owner`."""
@@ -36,6 +45,10 @@ class Notices:
         """What became of its client. `epoch` is the owner's."""
         answer = OfferAnswer(client=client, epoch=epoch, outcome=outcome, next_message_id=next_message_id)
         self._answers.setdefault(to, []).append(answer)
+
+    def close_windows(self, owner: GatewayName, update: CounterUpdate) -> None:
+        """What our kernel received last of its client."""
+        self._last_numbers.setdefault(owner, []).append(update)
 
     def tell_of_call(self, case: Case, owner: GatewayName, outcome: OfferOutcome) -> None:
         """The same of a takeover, with the message ID that the client expects after our call."""
@@ -90,3 +103,7 @@ class Notices:
             for given in in_parts(answers):
                 self._outbox.send(to, AnswerOffers(answers=given))
         self._answers.clear()
+        for to, updates in self._last_numbers.items():
+            for closing in in_parts(updates):
+                self._outbox.send(to, CloseWindows(updates=closing))
+        self._last_numbers.clear()

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
-from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.record import ClientRecord
@@ -35,14 +34,12 @@ class OwnClients(Part):
         conflicts: Conflicts,
         connections: Connections,
         leased: Callable[[ClientRecord], None],
-        backlog: Backlog,
     ) -> None:
         super().__init__(shared)
         self._coordinator = coordinator
         self._conflicts = conflicts
         self._connections = connections
         self._leased = leased
-        self._backlog = backlog
         self.has_seen_ike_daemon = False
         """True if one has been up since our own start: another one lacks its clients."""
 
@@ -106,16 +103,16 @@ class OwnClients(Part):
             ):
                 self._conflicts.hear(case, now_ns=now_ns)
 
-    def ike_daemon_started(self, *, resumed: bool) -> None:
+    def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
         """One that died while we live has lost its clients: it gets them back from their records."""
         first, self.has_seen_ike_daemon = not self.has_seen_ike_daemon, True
         self._outbox.report("ike-daemon-started", detail="resumed" if resumed else "anew")
         if first or resumed:
             return
         self._coordinator.ike_daemon_began_anew()
-        self._backlog.begin(self._restore, [case.client for case in self._cases.all_ours()])
+        self._backlog.begin(self._restore, [case.client for case in self._cases.all_ours()], now_ns=now_ns)
 
-    def _restore(self, client: ClientId) -> None:
+    def _restore(self, client: ClientId, _: int) -> None:
         case = self._cases.ours(client)
         if case is not None:
             record = case.record

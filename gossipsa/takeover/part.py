@@ -11,6 +11,7 @@ from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.core.outbox import Outbox
 from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import Holder
 from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
@@ -36,6 +37,8 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     told_addresses: ToldAddresses
     """Where clients are served."""
     notices: Notices
+    backlog: Backlog
+    """Work on very many clients."""
     outbox: Outbox
     """Takes what is to be done, said and reported."""
     random: Random
@@ -56,5 +59,6 @@ class Part:
         self._cases = shared.cases
         self._deadlines = shared.cases.deadlines
         self._notices = shared.notices
+        self._backlog = shared.backlog
         self._outbox = shared.outbox
         self._entropy = shared.entropy

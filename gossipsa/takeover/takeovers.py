@@ -57,11 +57,13 @@ class Takeovers(Part):
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, and that wait for others to be installed first."""
         self._queue = InstallQueue()
-        self._calling: set[ClientId] = set()
-        """Those that are being called, and have a slot still."""
+        self._calling: dict[ClientId, int] = {}
+        """Those that are being called, and have a slot still, and since when."""
         self._quiet: dict[ClientId, Case] = {}
         self._answer_ns = 0
         """How long the last client took to answer: with many at once, they or we are slow."""
+        self._answered_call_ns = -1
+        """When that one was called."""
 
         cases = self._cases
         cases.when_entered(State.WAITING, self._wait, since=IN_TAKEOVER)
@@ -72,7 +74,7 @@ class Takeovers(Part):
         cases.when_entered(State.INSTALLING, self._install)
         cases.when_entered(State.REDIRECTING, self._redirect)
         cases.when_waited(State.REDIRECTING, self._send_redirect)
-        cases.when_left(State.REDIRECTING, lambda case: self._calling.discard(case.client))
+        cases.when_left(State.REDIRECTING, lambda case: self._calling.pop(case.client, None))
         cases.when_entered(State.ACTIVATING, self._commit)
         cases.when_entered(State.OURS, self._serve, since=IN_TAKEOVER)
         cases.when_entered(State.YIELDED, self._yield)
@@ -92,7 +94,7 @@ class Takeovers(Part):
         if turn_ns:
             self._cases.wait(case, until_ns=now_ns + turn_ns)
         else:
-            self._take_turn(case, now_ns)
+            self.take_turn(case, now_ns)
         return case
 
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
@@ -188,9 +190,9 @@ class Takeovers(Part):
         if now_ns < until_ns:
             self._cases.wait(case, until_ns=until_ns)
         else:
-            self._take_turn(case, now_ns)
+            self.take_turn(case, now_ns)
 
-    def _take_turn(self, case: Case, now_ns: int) -> None:
+    def take_turn(self, case: Case, now_ns: int) -> None:
         """Claims a client whose turn has come (claims.py), now or when there is room."""
         if self.room:
             self._cases.fire(case, Event.TURN_CAME, now_ns=now_ns)
@@ -245,7 +247,7 @@ class Takeovers(Part):
         attempt = case.attempt
         attempt.told = True
         attempt.called_ns = now_ns
-        self._calling.add(case.client)
+        self._calling[case.client] = now_ns
         if not attempt.consented:
             self._calls_client_of(Holder(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
@@ -264,8 +266,9 @@ class Takeovers(Part):
             return
         requests, wait_ns = sending
         attempt.sendings += 1
-        if attempt.sendings > _SENDINGS_WITH_SLOT:
-            self._calling.discard(case.client)
+        is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_call_ns
+        if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
+            self._calling.pop(case.client, None)
         remotes = [redirect.remote]
         if doors := self._open_doors.of(case.client, now_ns=now_ns):
             assert attempt.record is not None
@@ -280,7 +283,18 @@ class Takeovers(Part):
         """The client answered: it is ours from here on, whatever comes."""
         if now_ns - case.attempt.called_ns <= _ANSWERED_WITHIN_NS:
             self._answer_ns = now_ns - case.attempt.called_ns
+            self._answered_call_ns = case.attempt.called_ns
+            self._pass_over(called_before_ns=now_ns - 2 * self._answer_ns)
         self._installs.commit(case, now_ns=now_ns)
+
+    def _pass_over(self, *, called_before_ns: int) -> None:
+        """Who is silent while later ones answer is asleep, far away or behind a NAT. It is called on, but
+        keeps nobody waiting: it is not we who are slow."""
+        while self._calling:
+            client, called_ns = next(iter(self._calling.items()))
+            if called_ns >= called_before_ns:
+                return
+            del self._calling[client]
 
     def _serve(self, case: Case, _: int) -> None:
         attempt = case.attempt

@@ -64,6 +64,9 @@ class Host:
     def is_alive(self, name: GatewayName) -> bool:
         return self.seen.get(name) == "alive"
 
+    def has_left(self, name: GatewayName) -> bool:
+        return False
+
     def takes_clients(self, name: GatewayName) -> bool:
         return self.is_alive(name)
 
@@ -92,13 +95,10 @@ class Host:
         """There are no copies to which one could be left."""
         return False
 
-    def owned(self) -> Iterator[OwnedRecord]:
+    def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """Of clients nothing but their addresses matters here."""
-        if self.serves is None:
-            return iter(())
-        local = SimpleNamespace(address=self.serves)
-        record = SimpleNamespace(state=SimpleNamespace(ike_sa=SimpleNamespace(local=local)))
-        return iter([cast(OwnedRecord, SimpleNamespace(record=record, takers=tuple, copies=()))])
+        if self.serves == address:
+            yield cast(OwnedRecord, SimpleNamespace(could_be_taken_by=lambda _: False, copies=()))
 
     # Power
 

@@ -303,12 +303,12 @@ MUTATIONS = (
         name="silent_clients_forgotten",
         summary="of two owners the higher epoch stays, whomever the client obeyed last, and calls nobody",
         where="torn_in_silence",
-        checker="Convergence",
+        checker="OutagesAreShort",
         plant=lambda: both(
             patched(conflict, "obeyed_later", lambda *_: None),
             patched(Notices, "leave_to", lambda *_: None),
         ),
-        first_seed=6,
+        first_seed=17,
     ),
     Mutation(
         name="routes_stay",

@@ -4,13 +4,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.kernel.network_index import NetworkIndex
-from gossipsa.kernel.prefix import prefix_of
+from gossipsa.kernel.prefix import Prefix
 
 NETWORKS = st.builds(
     lambda number, bits: ip_network((number & ~((1 << (32 - bits)) - 1), bits)),
     st.integers(0, 15).map(lambda high: high << 28),
     st.sampled_from([0, 1, 2, 3, 4, 30, 32]),
 ) | st.just(ip_network("::/0"))
+
+
+def prefix_of(network):
+    width, length = network.max_prefixlen, network.prefixlen
+    return Prefix(width, length, int(network.network_address) >> width - length)
 
 
 @given(st.lists(NETWORKS), st.lists(NETWORKS), NETWORKS)

@@ -70,6 +70,7 @@ class Move:
 
     def sent(self) -> list[object]:
         self.handovers.finish(now_ns=self.now_ns)
+        self.owner.shared.notices.send()
         messages, self.outbox.messages = self.outbox.messages, []
         assert {to for to, _ in messages} <= {OTHER}
         return [message for _, message in messages]

@@ -87,7 +87,7 @@ def anew(records: list[ClientRecord]) -> Anew:
     anew.get_back(records)
     anew.steps.clear()
     anew.feed(ClientsAdopted(clients=tuple(record.client for record in records), absent=(), counters=()))
-    assert anew.settled() == [SETTLED_AT_ONCE]
+    assert sum(anew.settled()) == SETTLED_AT_ONCE
     return anew
 
 

@@ -12,7 +12,7 @@ from tests.hostile.rig import OTHERS, OWN, Other, Rig, update_about
 from tests.hostile.test_misbehaving_gateway import client_of, make_record, put
 
 CLIENTS = 3_000
-AT_ONCE = 2_048
+AT_ONCE = 512
 NAME = OTHERS[0]
 MANY_OTHERS = (*OTHERS, *(GatewayName(letter) for letter in "defghijklmnopqrstuvwxyz"[:RETURNED_UNASKED_MIN]))
 
@@ -70,7 +70,7 @@ def test_records_come_back_part_by_part_each_once() -> None:
         shard = following
         clients += answer
     assert sorted(clients) == [client_of(number) for number in range(CLIENTS)]
-    assert 1 < questions <= 4
+    assert CLIENTS // AT_ONCE < questions <= CLIENTS // 128
 
 
 def test_in_a_large_mesh_the_first_part_comes_unasked_and_the_others_as_they_are_asked_for() -> None:

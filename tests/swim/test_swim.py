@@ -209,9 +209,12 @@ def test_verdict_of_one_witness_that_proves_true_gives_the_suspect_its_time() ->
     told: dict[type[object], int] = {}
     while MemberFailed not in told:
         now_ns = swim.next_deadline_ns()
-        for event in events(swim.handle_tick(now_ns=now_ns)):
+        outputs = swim.handle_tick(now_ns=now_ns)
+        for event in events(outputs):
             told.setdefault(type(event), now_ns)
-    # The other witness says nothing more: before we believe the silence, we ask whether we hear anybody.
+        for ping in (each for each in messages_to(outputs, THEM) if isinstance(each, Ping)):
+            swim.handle(THEM, packet(Ack(sequence=ping.sequence)), now_ns=now_ns)
+    # The other witness speaks only when asked: before we believe the silence, we ask whether we hear anybody.
     waited_ns = told[MemberFailed] - told[MemberSuspected] - LAN.suspicion_min_ns
     assert 0 <= waited_ns <= LAN.ack_wait_initial_ns
 

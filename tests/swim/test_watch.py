@@ -43,7 +43,7 @@ def test_neighbours_are_watched_at_their_own_interval_and_the_close_ones_closer(
     assert list(watch.beats) == list(OTHERS[:3])
     assert watch.close == tuple(OTHERS[:2])
     for name, interval_ns in zip(
-        OTHERS[:3], (LAN.watch_interval_ns, LAN.watch_interval_ns, LAN.neighbour_interval_ns), strict=True
+        OTHERS[:3], (LAN.watch_interval_ns, LAN.watch_interval_ns, LAN.probe_interval_ns), strict=True
     ):
         assert 0.9 * interval_ns <= watch.beats[name].due_ns(heard_ns=0) <= 1.1 * interval_ns
 
@@ -54,10 +54,10 @@ def test_neighbour_that_becomes_an_owner_is_due_at_once_if_it_was_silent_for_the
     watch.replace(OTHERS[:1], now_ns=2 * LAN.watch_interval_ns)
     assert watch.beats[OTHERS[0]].due_ns(heard_ns=0) < 2 * LAN.watch_interval_ns
     watch.replace([], now_ns=2 * LAN.watch_interval_ns)
-    assert watch.beats[OTHERS[0]].due_ns(heard_ns=0) > 0.9 * LAN.neighbour_interval_ns
+    assert watch.beats[OTHERS[0]].due_ns(heard_ns=0) > 0.9 * LAN.probe_interval_ns
 
 
-@pytest.mark.parametrize("settings", [LAN, replace(LAN, watch_interval_ns=LAN.neighbour_interval_ns)])
+@pytest.mark.parametrize("settings", [LAN, replace(LAN, watch_interval_ns=LAN.probe_interval_ns)])
 def test_neighbours_are_watched_less_often_and_owners_as_often_while_we_are_not_well(
     settings: SwimSettings,
 ) -> None:
@@ -67,3 +67,16 @@ def test_neighbours_are_watched_less_often_and_owners_as_often_while_we_are_not_
     owner, neighbour = (watch.beats[name] for name in OTHERS[:2])
     assert owner.due_ns(heard_ns=0, multiplier=4) == owner.due_ns(heard_ns=0)
     assert neighbour.due_ns(heard_ns=0, multiplier=4) == 4 * neighbour.due_ns(heard_ns=0)
+
+
+@pytest.mark.parametrize("watched", range(3, LAN.watched_max + 1))
+def test_many_owners_take_as_many_probes_as_three(watched: int) -> None:
+    watch = WatchList(LAN, Random(1))
+    watch.replace(names(watched), now_ns=0)
+    rate = sum(LAN.watch_interval_ns / beat.due_ns(heard_ns=0) for beat in watch.beats.values())
+    assert rate == pytest.approx(3, rel=0.1)
+
+
+def test_no_owner_is_watched_less_than_a_neighbour() -> None:
+    settings = replace(LAN, watched_max=40)
+    assert settings.watch_interval_among(40) == settings.probe_interval_ns

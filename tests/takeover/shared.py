@@ -8,6 +8,7 @@ from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.core.outbox import Outbox
 from gossipsa.core.peers import Peers
 from gossipsa.core.settings import GatewaySettings, ReplicationSettings
+from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import Holder, IpAddress
 from gossipsa.replication.lane_ledger import LaneLedger
 from gossipsa.replication.replicator import Replicator
@@ -42,6 +43,7 @@ def make_shared(
         ledger=ledger,
         told_addresses=ToldAddresses(me=me.gateway, own=own, peers=peers),
         cases=Cases(replicator),
+        backlog=Backlog(),
         notices=Notices(peers=peers, outbox=outbox),
         outbox=outbox,
         random=Random(1),

@@ -7,7 +7,6 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.timers import Backlog
 from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId
 from gossipsa.replication.messages import RecordVersion
@@ -52,7 +51,6 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
         conflicts=conflicts,
         connections=Connections(shared, takeovers=coordinator.takeovers, conflicts=conflicts),
         leased=lambda _: None,
-        backlog=Backlog(),
     )
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)

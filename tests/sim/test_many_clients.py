@@ -1,0 +1,66 @@
+"""Very many clients: silent ones keep nobody waiting, and no run of the core is about all of them."""
+
+from collections import Counter
+
+import pytest
+
+from gossipsa.core.gateway import Gateway
+from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.timers import BACKLOG_AT_ONCE
+from gossipsa.takeover.states import State
+from sim.addresses.service_cluster import ServiceCluster
+from sim.cluster import Cluster, ClusterSettings
+from sim.faults import Faults
+from sim.virtual_clock import SECOND_NS
+
+CLIENTS = 300
+SLOTS = 16
+
+
+def settled(make_cluster, **parts):
+    """Two gateways with as many clients each."""
+    settings = ClusterSettings(
+        gateways=2,
+        clients=2 * CLIENTS,
+        packet_interval_ns=2 * SECOND_NS,
+        peer_check_interval_ns=600 * SECOND_NS,
+        connect_after_ns=2 * SECOND_NS,
+        is_watched=False,
+        takeover=TakeoverSettings(installs_at_once_max=SLOTS),
+    )
+    cluster = make_cluster(settings, seed=1, **parts)
+    cluster.start()
+    cluster.run_for(5 * SECOND_NS)
+    return cluster, [name for name, gateway in cluster.started_at.items() if gateway == "g1"]
+
+
+@pytest.mark.parametrize("one_answers_of", [2, 5])
+def test_clients_that_answer_do_not_wait_for_those_that_do_not(one_answers_of):
+    cluster, orphans = settled(Cluster)
+    faults, reachable = Faults(cluster), orphans[::one_answers_of]
+    faults.cut_clients("g2", [name for name in orphans if name not in reachable])
+    faults.crash_host("g1")
+    # If each silent one kept its slot for three calls, that would take 10 s and 16 s.
+    cluster.run_for(7 * SECOND_NS)
+    assert {cluster.gateway_of(cluster.clients[name]).name for name in reachable} == {"g2"}
+
+
+def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_a_time():
+    most = Counter()
+
+    class Watched(Gateway):
+        def handle(self, event, *, now_ns):
+            before = self._counts["client-released"]
+            effects = super().handle(event, now_ns=now_ns)
+            counts = self._clients._cases.counts
+            most["released"] = max(most["released"], self._counts["client-released"] - before)
+            most["claimed"] = max(most["claimed"], counts[State.CLAIMING] + counts[State.QUEUED])
+            return effects
+
+    cluster, passed = settled(ServiceCluster, make_core=Watched)
+    Faults(cluster).drain("g1")
+    cluster.run_for(10 * SECOND_NS)
+
+    assert all(cluster.serves(cluster.hosts["g2"], cluster.clients[name]) for name in passed)
+    assert 0 < most["released"] <= BACKLOG_AT_ONCE < CLIENTS
+    assert 0 < most["claimed"] <= 2 * SLOTS
