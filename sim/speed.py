@@ -14,6 +14,7 @@ from rich.table import Table
 
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
+from sim.huge_pages import use_huge_pages
 from sim.shared_crypto import shared_crypto
 from sim.virtual_clock import SECOND_NS
 
@@ -87,7 +88,9 @@ def _measure(cluster: Cluster, simulated_s: float, say: Callable[[str], None]) -
         f"a gateway knows {sum(known) / len(known):.0f} others"
     )
     started_s = time.process_time()
+    use_huge_pages()
     seconds = _settle(cluster)
+    use_huge_pages()
     say(
         f"{clients} clients connect, and all comes to rest in {seconds} simulated seconds: "
         f"{time.process_time() - started_s:.1f} s of one core"

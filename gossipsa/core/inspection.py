@@ -148,7 +148,7 @@ class Inspection:
         """All that is known here of the clients that go by a name (see `ClientSearch`), the own ones first,
         and those that are gone last. Yields None for each other client: others may have a turn in between."""
         search = ClientSearch(text)
-        for client in tuple(owned.record.client for owned in self._replicator.owned()):
+        for client in self._replicator.clients():
             owned = self._replicator.get(client)
             ike_sa = owned.record.state.ike_sa if owned is not None else None
             is_it = (
@@ -205,7 +205,7 @@ class Inspection:
 
     def each_client_status(self) -> Iterator[ClientStatus]:
         """The same, one after the other: the core may go on in between. Who goes meanwhile is left out."""
-        own = tuple(owned.record.client for owned in self._replicator.owned())
+        own = self._replicator.clients()
         for client in (*own, *self._store.clients()):
             status = self._client_status(client)
             if status is not None:

@@ -61,7 +61,7 @@ class SuccessionPlan:
             return
         carried: Counter[str] = Counter()
         left: Counter[str] = Counter()
-        for client in tuple(owned.record.client for owned in self._replicator.owned()):
+        for client in self._replicator.clients():
             owned = self._replicator.get(client)
             if owned is not None:
                 taker = self.taker(owned)

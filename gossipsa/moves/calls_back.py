@@ -15,6 +15,7 @@ be many such clients, and who is heard need not be told.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 import msgspec
 
@@ -96,9 +97,12 @@ class CallsBack(Part):
     def gateway_restarted(self, gateway: Holder, *, now_ns: int) -> None:
         """Its earlier boot may have called back clients that were taken from it, and died before anybody
         heard of that. Those are called that leave our IKE daemon without an answer."""
-        for case in self._cases.all_ours():
-            if case.is_asked and gateway.gateway in case.record.former_owners:
-                self.left_to_us(case.client, gateway, now_ns=now_ns)
+        self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
+
+    def _call_if_asked(self, former: Holder, client: ClientId, now_ns: int) -> None:
+        case = self._cases.ours(client)
+        if case is not None and case.is_asked and former.gateway in case.record.former_owners:
+            self.left_to_us(client, former, now_ns=now_ns)
 
     def ask(self, case: Case, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""

@@ -66,8 +66,12 @@ class OwnedIndex:
         return self._by_ike_sa.latest(spis.responder)
 
     def with_inbound_spi(self, spi: int) -> ClientId | None:
-        """Inbound SPIs are chosen on the gateway's side and unique here; outbound ones may repeat."""
+        """The one that came last, in the rare case that there are two."""
         return self._by_inbound_spi.latest(spi)
+
+    def all_with_inbound_spi(self, spi: int) -> tuple[ClientId, ...]:
+        """An inbound SPI is unique at an address: one that came here brings SPIs chosen elsewhere along."""
+        return self._by_inbound_spi.of(spi)
 
     def with_any_address(self, addresses: Iterable[IpAddress]) -> tuple[ClientId, ...]:
         """The clients that have one of these virtual addresses, each once."""
@@ -100,4 +104,7 @@ def _responder_spis(state: ClientState | None) -> tuple[bytes, ...]:
 
 
 def _inbound_spis(state: ClientState | None) -> tuple[int, ...]:
-    return tuple([child.inbound_spi for child in state.children]) if state is not None else ()
+    if state is None:
+        return ()
+    carried = [child.inbound_spi for child in state.children]
+    return tuple(carried + [part.inbound_spi for part in state.uncarried if part.inbound_spi])

@@ -140,6 +140,9 @@ class Replicator:
     def owned(self) -> Iterator[OwnedRecord]:
         return iter(self._owned.values())
 
+    def clients(self) -> tuple[ClientId, ...]:
+        return tuple(self._owned)
+
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """Those that speak to an address."""
         return map(self._owned.__getitem__, self.index.at(address))

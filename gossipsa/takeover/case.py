@@ -93,6 +93,8 @@ class Attempt(msgspec.Struct, eq=False):
     """Since when."""
     spis: tuple[IkeSpis, ...] = ()
     """The IKE_SA on which it may answer, if what it says matters."""
+    inbound_spis: tuple[int, ...] = ()
+    """Of what was installed for it last."""
     redirect: Redirect | None = None
     remote: Endpoint | None = None
     """Where the client was heard since its owner fell silent."""

@@ -18,7 +18,7 @@ from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.takeover.case import Attempt, Case, Handover
-from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, TRANSITIONS, Event, State
+from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 
 REMEMBERED_MAX = 65_536
 """Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
@@ -100,6 +100,7 @@ class Cases:
         self._takeovers: dict[ClientId, Case] = {}
         self._moves: dict[ClientId, Case] = {}
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
+        self._by_inbound_spi: ClientIndex[int] = ClientIndex()
         self.counts = dict.fromkeys(State, 0)
         """How many are in each state of a takeover or a move."""
         self._entered: dict[tuple[State | None, State], Action] = {}
@@ -180,6 +181,20 @@ class Cases:
     def listening_on(self, spis: IkeSpis) -> list[Case]:
         return [self._cases[client] for client in self._by_ike_sa.of(spis)]
 
+    def note_inbound_spis(self, case: Case, *spis: int) -> None:
+        """SAs with these, and no others, are installed for its takeover."""
+        self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
+        case.attempt.inbound_spis = spis
+
+    def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
+        """Clients of which the kernel has such an SA: ours, and those that are being called."""
+        for client in self._replicator.index.all_with_inbound_spi(spi):
+            yield client, self._cases[client].record.state
+        for client in self._by_inbound_spi.of(spi):
+            case = self._cases[client]
+            if case.state in INSTALLED and case.installed.provisional is not None:
+                yield client, case.installed.provisional
+
     # Beginnings and ends
 
     def create(self, client: ClientId, state: ClientState) -> Case:
@@ -254,6 +269,7 @@ class Cases:
             self._moves.pop(case.client, None)
         if case.in_takeover is not None and after not in IN_TAKEOVER:
             self.listen(case)
+            self.note_inbound_spis(case)
         return True
 
     def _note_owned(self, owned: OwnedRecord) -> Case:

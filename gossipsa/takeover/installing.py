@@ -46,6 +46,7 @@ class Installs(Part):
                 raise CallerError("it was rekeyed since its numbers were chosen")
             local = local_endpoint(remote, own, ike_port=self._ike_port)
             state = with_endpoints(record.state, local=local, remote=remote)
+            self._check_inbound_spis(case, state)
             attempt.redirect = Redirect(
                 state,
                 local=local,
@@ -67,6 +68,18 @@ class Installs(Part):
         if not attempt.is_quiet:
             self._put_in(case, record, state)
         return True
+
+    def _check_inbound_spis(self, case: Case, state: ClientState) -> None:
+        """Charon draws them from 2^28, each for itself: of some thousand clients, one has that of a client
+        here. The kernel keeps the first SA, which would get the other one's numbers, and be deleted with it.
+
+        Raises:
+            CallerError: it has to go to another gateway, or wait until one of the two is rekeyed.
+        """
+        for child in state.children:
+            for client, other in self._cases.states_with_inbound_spi(child.inbound_spi):
+                if client != case.client and other.ike_sa.local.address == state.ike_sa.local.address:
+                    raise CallerError(f"another client has its inbound SPI {child.inbound_spi:08x} here")
 
     def commit(self, case: Case, *, now_ns: int) -> None:
         """A client has answered: owns it under the epoch of the attempt, and has it activated."""
@@ -169,6 +182,7 @@ class Installs(Part):
                 )
             )
         case.installed.provisional = state
+        self._cases.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
         case.installed.lost_by_ike_daemon = False
         attempt.record = record
         self._outbox.do(

@@ -94,8 +94,8 @@ class OwnClients(Part):
         """The kernel's numbers. Those that arrived since the last reading are a sign of the client."""
         by_client: dict[ClientId, list[SaCounters]] = {}
         for entry in counters:
-            client = self._replicator.index.with_inbound_spi(entry.inbound_spi)
-            if client is not None:
+            # Each record takes those of its own outbound SPIs.
+            for client in self._replicator.index.all_with_inbound_spi(entry.inbound_spi):
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
             if self._replicator.update_counters(client, tuple(entries)) and (
@@ -110,7 +110,7 @@ class OwnClients(Part):
         if first or resumed:
             return
         self._coordinator.ike_daemon_began_anew()
-        self._backlog.begin(self._restore, [case.client for case in self._cases.all_ours()], now_ns=now_ns)
+        self._backlog.begin(self._restore, self._replicator.clients(), now_ns=now_ns)
 
     def _restore(self, client: ClientId, _: int) -> None:
         case = self._cases.ours(client)
