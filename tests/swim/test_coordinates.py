@@ -146,7 +146,10 @@ def test_whatever_another_says_the_step_is_bounded_by_what_was_measured(
         step_ms = 0.25 * max(rtt_ms, HEIGHT_MIN_MS, 50 * own.error) + 1e-6
         assert dist(now.position_ms, own.position_ms) <= step_ms + gravity_ms
         assert abs(now.height_ms - own.height_ms) <= step_ms
-    assert abs(now.error - own.error) <= 0.25 * ERROR_MAX
+        assert abs(now.error - own.error) <= 0.25 * ERROR_MAX
+    else:
+        # One that was pushed out of the space begins anew, and knows nothing.
+        assert now.error == ERROR_MAX or abs(now.error - own.error) <= 0.25 * ERROR_MAX
     assert abs(now.adjustment_ms) <= rtt_ms / 40 + HEIGHT_MIN_MS
 
 
