@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.addresses.address import ServiceAddress
 from gossipsa.addresses.part import Part
-from gossipsa.addresses.states import State
+from gossipsa.addresses.served_clients import Count
 from gossipsa.addresses.status import AddressStatus
 
 _S = 1_000_000_000
@@ -15,16 +15,16 @@ class AddressInspection(Part):
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """All that are known, in their order."""
+        counts = self._clients.count([known.address for known in self._known.held()], now_ns)
         homes = self._takers.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(
-            self._status(known, homes.get(known.address, ""), now_ns)
+            self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns)
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
         )
 
-    def _status(self, known: ServiceAddress, home: str, now_ns: int) -> AddressStatus:
+    def _status(self, known: ServiceAddress, home: str, count: Count | None, now_ns: int) -> AddressStatus:
         others = [name for name in known.claims if self._peers.is_live(name)]
-        if known.state is State.HELD:
-            clients, kept = self._clients.count(known.address, now_ns)
+        if count is not None:
             return AddressStatus(
                 address=str(known.address),
                 home=home,
@@ -35,8 +35,8 @@ class AddressInspection(Part):
                 takers=self._takers.order(known.address),
                 pinned=known.is_pinned,
                 state=known.state.value,
-                clients=clients,
-                kept=dict(kept),
+                clients=count.clients,
+                kept=dict(count.kept),
             )
         holder = known.holder
         if holder is None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Protocol
+
+import msgspec
 
 from gossipsa.core.peers import Peers
 from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
@@ -33,6 +35,15 @@ Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[Holder, ...], int]]]
 """Clients that are yet to be taken over here: to which address they speak, their replicas, and how many."""
 
 
+class Count(msgspec.Struct):
+    """Of one address."""
+
+    clients: int
+    """That are served there, or awaited."""
+    kept: Counter[str]
+    """Of how many of them each gateway has a copy."""
+
+
 class ServedClients:
     """Asks the records of our clients."""
 
@@ -40,8 +51,8 @@ class ServedClients:
         self._copies = copies
         self._awaited = awaited
         self._peers = peers
-        self._counted: dict[IpAddress, tuple[int, int, Counter[str]]] = {}
-        """When each address was, and what came of it."""
+        self._counted_ns = 0
+        self._counted: dict[IpAddress, Count] = {}
 
     def has_any(self, address: IpAddress) -> bool:
         """True if clients are served there."""
@@ -63,24 +74,20 @@ class ServedClients:
         """True for one that we have let go, and that nobody is known to have."""
         return self._copies.is_released(client)
 
-    def count(self, address: IpAddress, now_ns: int) -> tuple[int, Counter[str]]:
-        """How many there are or are awaited, and of how many each gateway has a copy."""
-        counted_ns, clients, kept = self._counted.get(address, (0, 0, Counter()))
-        if clients <= _COUNTED_AT_ONCE or now_ns >= counted_ns + _COUNT_NS:
-            clients, kept = self._count(address)
-            self._counted[address] = (now_ns, clients, kept)
-        return clients, kept
+    def count(self, addresses: Collection[IpAddress], now_ns: int) -> Mapping[IpAddress, Count]:
+        """Of each of these addresses."""
+        is_recent = now_ns < self._counted_ns + _COUNT_NS and self._counted.keys() == set(addresses)
+        if not is_recent or sum(each.clients for each in self._counted.values()) <= _COUNTED_AT_ONCE:
+            self._counted_ns = now_ns
+            self._counted = {address: self._count_served(address) for address in addresses}
+            for address, replicas, clients in self._awaited() if addresses else ():
+                if (count := self._counted.get(address)) is not None:
+                    count.clients += clients
+                    living = (each.gateway for each in replicas if self._peers.holder(each.gateway) == each)
+                    count.kept.update(dict.fromkeys(living, clients))
+        return self._counted
 
-    def _count(self, address: IpAddress) -> tuple[int, Counter[str]]:
+    def _count_served(self, address: IpAddress) -> Count:
         served = tuple(self._copies.owned_at(address))
-        clients = len(served)
-        kept: Counter[str] = Counter(
-            [holder.gateway for owned in served for holder in owned.copies if owned.could_be_taken_by(holder)]
-        )
-        for at, replicas, count in self._awaited():
-            if at == address:
-                clients += count
-                for holder in replicas:
-                    if self._peers.holder(holder.gateway) == holder:
-                        kept[holder.gateway] += count
-        return clients, kept
+        takers = [each.gateway for owned in served for each in owned.copies if owned.could_be_taken_by(each)]
+        return Count(len(served), Counter(takers))

@@ -104,8 +104,9 @@ class Adoption(Part):
         """Clients that nothing serves, here or elsewhere."""
         self._callers: dict[Holder, tuple[ClientId, ...]] = {}
         """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
-        self._callers_of_any: dict[Holder, int] = {}
-        """Those of them that may have called whoever is found, and until when."""
+        self._callers_of_any: dict[Holder, None] = {}
+        """Those of them that may have called whoever is yet to be found."""
+        self._finding_until_ns = 0
         self._present_ids: dict[ClientId, ClientId] = {}
         """Of clients whose records came too late, by the ids of those."""
         self._released_at: dict[IpAddress, tuple[Holder, ...]] = {}
@@ -186,6 +187,8 @@ class Adoption(Part):
         self._present |= dict.fromkeys(event.clients, True) | dict.fromkeys(event.absent, False)
         self._counters.update({entry.inbound_spi: entry for entry in event.counters})
         self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
+        if not self._has_heard:
+            self._finding_until_ns = now_ns + FOUND_WITHIN_NS
         self._has_heard = True
 
     def found(self, client: ClientId, *, now_ns: int) -> None:
@@ -234,15 +237,14 @@ class Adoption(Part):
         callers, self._callers = self._callers, {}
         found = [case.client for case in self._cases.all_ours() if _was_found(case)]
         for caller, lost in callers.items():
-            if not lost:
-                self._callers_of_any[caller] = now_ns + FOUND_WITHIN_NS
+            if not lost and now_ns < self._finding_until_ns:
+                self._callers_of_any[caller] = None
             for client in lost or found:
                 yield caller, client
 
     def callers_of(self, case: Case, *, now_ns: int) -> tuple[Holder, ...]:
         """The same of a client that is new to us: it may have been there before, and have no record."""
-        self._callers_of_any = {each: ns for each, ns in self._callers_of_any.items() if now_ns < ns}
-        return tuple(self._callers_of_any) if _was_found(case) else ()
+        return tuple(self._callers_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
         """A taker tells of its call by the id that its copy has."""

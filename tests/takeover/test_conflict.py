@@ -44,6 +44,9 @@ class AllLive:
     def is_live(self, name: GatewayName) -> bool:
         return True
 
+    def has_left(self, name: GatewayName) -> bool:
+        return False
+
     def live(self) -> tuple[GatewayName, ...]:
         return (OTHER,)
 
