@@ -87,7 +87,8 @@ def anew(records: list[ClientRecord]) -> Anew:
     anew.get_back(records)
     anew.steps.clear()
     anew.feed(ClientsAdopted(clients=tuple(record.client for record in records), absent=(), counters=()))
-    assert sum(anew.settled()) == SETTLED_AT_ONCE
+    # Answers to probes that fall due meanwhile are inputs too.
+    assert [count for count in anew.settled() if count] == [SETTLED_AT_ONCE]
     return anew
 
 

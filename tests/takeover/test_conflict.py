@@ -175,10 +175,13 @@ def test_gateway_that_yields_tells_the_last_numbers_that_it_received(owner: Owne
     counters = (
         SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=5, received=99),
     )
+    # That the client is left to the rival was said in the run before.
+    owner.shared.notices.send()
+    owner.outbox.messages.clear()
     owner.removals.removed(CLIENT, counters)
     owner.shared.notices.send()
     update = CounterUpdate(client=CLIENT, epoch=RIVAL.epoch, counters=counters)
-    assert owner.outbox.messages[-1] == (OTHER, CloseWindows(updates=(update,)))
+    assert owner.outbox.messages == [(OTHER, CloseWindows(updates=(update,)))]
 
 
 def test_owner_that_hears_the_client_waits_and_asserts_itself_above_the_rival(owner: Owner) -> None:
