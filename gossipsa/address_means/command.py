@@ -56,15 +56,8 @@ class Command:
         self._attempts = attempts
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
-        was_here = await self._host.among((address,))
-        await self._host.add(address, interface_index(self._interface), epoch)
-        try:
+        async with self._host.adding(address, interface_index(self._interface), epoch):
             await self._run("take", str(address), str(epoch.counter))
-        except CommandFailedError:
-            # Whoever it leads to has it. One that was only to be confirmed has its clients here.
-            if not was_here:
-                await self._host.remove(address)
-            raise
 
     async def leave(self, address: IpAddress) -> None:
         await self._run("leave", str(address))

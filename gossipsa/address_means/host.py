@@ -14,10 +14,11 @@ import errno
 import socket
 import struct
 import sys
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
 
-from gossipsa.errors import KernelError
+from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 from gossipsa.kernel.xfrm.netlink import (
     HEADER,
@@ -105,6 +106,22 @@ class HostAddresses:
         refusal = await self._execute(_RTM_NEWADDR, address, interface, metric=metric_of(epoch))
         if refusal is not None and refusal.errno != errno.EEXIST:
             raise refusal.to_error(f"cannot add {address}")
+
+    @asynccontextmanager
+    async def adding(self, address: IpAddress, interface: int, epoch: Epoch) -> AsyncIterator[None]:
+        """Add an address, and remove it again if the block that announces it fails. Raises KernelError.
+
+        Another gateway takes the address after such a failure, so it must not remain here. An address that
+        the host already had stays, because clients are using it.
+        """
+        was_here = await self.among((address,))
+        await self.add(address, interface, epoch)
+        try:
+            yield
+        except GossipsaError:
+            if not was_here:
+                await self.remove(address)
+            raise
 
     async def remove(self, address: IpAddress) -> None:
         """From whatever interface has it. Raises KernelError."""

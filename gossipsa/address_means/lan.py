@@ -26,9 +26,9 @@ class Lan:
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
         index = await self._find(address)
-        await self._host.add(address, index, epoch)
+        async with self._host.adding(address, index, epoch):
+            announce(address, index)
         self._interfaces[address] = index
-        announce(address, index)
 
     async def leave(self, address: IpAddress) -> None:
         self._interfaces.pop(address, None)

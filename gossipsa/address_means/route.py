@@ -36,8 +36,8 @@ class Route:
             await self._host.make_device(DEVICE)
         index = interface_index(self._name or DEVICE)
         metric = metric_of(epoch)
-        await self._host.add(address, index, epoch)
-        await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
+        async with self._host.adding(address, index, epoch):
+            await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
 
     async def leave(self, address: IpAddress) -> None:
         # The route first: what still comes is answered as long as anything does.
