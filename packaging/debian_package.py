@@ -112,6 +112,8 @@ def _place_files(root: Path) -> None:
     units.mkdir(parents=True)
     for unit in (*docs.glob("examples/*.service"), *docs.glob("examples/*.socket")):
         unit.rename(units / unit.name)
+    # The manual links to this one, so the example stays.
+    shutil.copy(docs / "examples/addresses/gossipsa-addresses.service", units)
     shutil.copytree(SKELETON / "root", root, dirs_exist_ok=True)
     (root / "usr/bin/gossipsa").chmod(0o755)
     (root / "etc/gossipsa").mkdir(parents=True)

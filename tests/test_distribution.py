@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 import zipfile
@@ -42,4 +43,12 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
         "examples/monitoring/dashboard.json",
     }
     assert wanted - documents == set()
-    assert not [name for name in documents if name.endswith(".py")]
+    assert [name for name in documents if name.endswith(".py")] == ["examples/addresses/hetzner.py"]
+
+
+def test_wheel_has_every_example_file_that_the_manual_links_to(wheel: Path) -> None:
+    shipped = {name.partition("/share/doc/gossipsa/")[2] for name in zipfile.ZipFile(wheel).namelist()}
+    manual = "".join(page.read_text() for page in (REPOSITORY / "README.md", *REPOSITORY.glob("docs/*.md")))
+    linked = set(re.findall(r"\]\((?:\.\./)?(examples/[^)#]*\.\w+)", manual))
+    assert "examples/addresses/bird.conf" in linked
+    assert linked - shipped == set()
