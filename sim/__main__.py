@@ -15,13 +15,13 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from pathlib import Path
 
 from sim.addresses.campaign import draw_service_schedule
 from sim.campaign import campaign, shrink_seed
 from sim.kept import draw_near_kept, kept_schedules, look_through
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
+from sim.output_paths import output_directory, output_file
 from sim.scenarios import SCENARIOS, Scenario
 from sim.scenarios.scenario import Outcome, run
 from sim.schedule import Schedule, ScheduleError, parse_schedule
@@ -63,7 +63,10 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seconds", type=float, help="begin no more seeds after so long")
     parser.add_argument("--shrink", type=int, default=1, help="so many failing seeds are made short")
     parser.add_argument(
-        "--keep", type=Path, help="directory for the short schedules, such as tests/sim/found"
+        "--keep",
+        type=output_directory,
+        metavar="DIR",
+        help="write the shortened schedules to this directory, such as tests/sim/found; created if missing",
     )
     parser.add_argument(
         "--near-kept",
@@ -117,7 +120,7 @@ def _add_scenario(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seeds", type=_seeds, default=range(10), metavar="FIRST..LAST", help="many runs")
     parser.add_argument("--gateways", type=int, help="number of gateways, as the scenario has it if left out")
     parser.add_argument("--clients", type=int, help="number of clients")
-    parser.add_argument("--trace", type=Path, help="write every event of a single run to this file")
+    parser.add_argument("--trace", type=output_file, help="write every event of a single run to this file")
     parser.set_defaults(run=_run_scenarios)
 
 

@@ -25,7 +25,6 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import msgspec
 from rich.console import Console
@@ -33,6 +32,7 @@ from rich.table import Table
 
 from sim.mesh.experiment import SIZES
 from sim.mesh.tables import BENCH_SIZES, tables
+from sim.output_paths import output_directory
 from sim.speed import BENCH_SIZES as SPEED_SIZES
 from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
 from sim.speed import speed_table
@@ -68,7 +68,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "tables", nargs="*", metavar="TABLE", choices=[*_TABLES], help="all of them by default"
     )
-    parser.add_argument("--results", type=Path, default=Path("out/bench"))
+    parser.add_argument("--results", type=output_directory, default="out/bench")
     mesh = parser.add_argument_group("mesh")
     mesh.add_argument("--quick", action="store_true", help="some minutes, for the shape")
     mesh.add_argument("--sizes", type=_sizes, metavar="N,N,...", help="numbers of agents")

@@ -48,15 +48,35 @@ def test_failing_seed_is_made_short_drawn_and_kept(
         raise AssertionError("planted")
 
     monkeypatch.setattr(RecordStore, "put", fails)
-    assert main(["campaign", "--seeds", "5..5", "--keep", str(tmp_path)]) == 1
+    directory = tmp_path / "does" / "not-exist"
+    assert main(["campaign", "--seeds", "5..5", "--keep", str(directory)]) == 1
     printed = capsys.readouterr().out
-    (kept,) = tmp_path.iterdir()
+    (kept,) = directory.iterdir()
     assert kept.stem == "nothing_raises_5"
     seed, text = kept.read_text().split(":", 1)
     assert len(parse_schedule(text.strip()).faults) <= 1 < len(draw_schedule(5).faults)
     assert f"python -m sim replay '{text.strip()}' --seed {seed}" in printed
     assert "msgs" in printed
     assert "failing seeds: 5:NothingRaises" in printed
+
+
+@pytest.mark.parametrize("command", ["campaign --seeds 0..0 --keep", "kill --seed 0 --trace"])
+def test_unusable_output_path_is_refused_before_the_run(
+    command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    (tmp_path / "file").touch()
+    path = tmp_path / "file" / "output"
+    with pytest.raises(SystemExit, match="2"):
+        main([*command.split(), str(path)])
+    printed = capsys.readouterr()
+    assert str(path) in printed.err
+    assert not printed.out
+
+
+def test_trace_file_is_written_to_a_new_directory(tmp_path: Path) -> None:
+    path = tmp_path / "new" / "trace"
+    assert main(["kill", "--seed", "0", "--trace", str(path)]) == 0
+    assert path.stat().st_size
 
 
 def test_campaign_tells_which_seeds_miss_a_line_of_the_core(capsys: pytest.CaptureFixture[str]) -> None:
