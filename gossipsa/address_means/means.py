@@ -8,6 +8,7 @@ from typing import Protocol
 from gossipsa.address_means.command import Command
 from gossipsa.address_means.host import HostAddresses, PlacedAddress
 from gossipsa.address_means.lan import Lan
+from gossipsa.address_means.linked import LinkedLan
 from gossipsa.address_means.route import Route
 from gossipsa.address_means.settings import MeansSettings
 from gossipsa.identifiers import Epoch, IpAddress
@@ -49,5 +50,7 @@ def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, t
                 timeout_s=settings.command_timeout_s,
                 attempts=settings.command_attempts,
             )
+        case _ if settings.linked:
+            return LinkedLan(host, interface=settings.interface, links=settings.linked)
         case _:
             return Lan(host, interface=settings.interface)
