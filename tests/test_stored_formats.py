@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
+import sys
 import time
+from collections.abc import Callable
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -39,6 +42,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
+from tests.releases.earlier_release import BEFORE, NoHistoryError
 
 RECORDED = Path(__file__).parent / "vectors" / "format_1"
 RECORDED_BEFORE = RECORDED.with_name("stored_before")
@@ -119,9 +123,23 @@ def test_files_are_written_byte_for_byte_as_the_first_release_wrote_them(
     assert (again / "authority.key").read_bytes() == (stored / "authority.key").read_bytes()
 
 
-def test_files_that_only_the_release_before_wrote_open(tmp_path: Path) -> None:
+def _copy_recording(directory: Path) -> None:
+    shutil.copytree(RECORDED_BEFORE, directory)
+
+
+def _record_with_release_before(directory: Path) -> None:
+    try:
+        source = BEFORE.source()
+    except NoHistoryError as error:
+        pytest.skip(str(error))
+    directory.mkdir()
+    subprocess.run([sys.executable, "-P", RECORDED_BEFORE / "record.py", directory], cwd=source, check=True)
+
+
+@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before])
+def test_files_that_only_the_release_before_wrote_open(store: Callable[[Path], None], tmp_path: Path) -> None:
     stored = tmp_path / "stored"
-    shutil.copytree(RECORDED_BEFORE, stored)
+    store(stored)
     (stored / "private.key").chmod(0o600)
     trust = read_trust_list(stored / "trust")
     assert trust.has_ended(OLDEST_LEVEL)

@@ -1,1 +1,1 @@
-"""Gateways of this release and of the first one in one mesh: upgraded one by one, under traffic, and back."""
+"""Compatibility with earlier releases: their interface, mixed meshes, rolling upgrades and rollbacks."""

@@ -1,7 +1,7 @@
 """Earlier releases, out of the repository's own history.
 
-Each release is tried against the one before. Whoever makes one puts its commit into BEFORE, and records its
-files: `tests/vectors/stored_before/record.py`.
+The working tree is tested against the first release and the latest one. After a release, put its commit into
+BEFORE.
 """
 
 from __future__ import annotations
@@ -86,5 +86,5 @@ def made_once(directory: Path, make: Callable[[Path], None]) -> Path:
 
 
 FIRST = Release("2b13500")
-BEFORE = Release("03848bd")
+BEFORE = Release("2c40652")
 """The release before this one."""

@@ -19,7 +19,7 @@ from sim.process import Core
 from sim.scenarios.scenario import Scenario, Stage, run
 from sim.shared_crypto import shared_crypto
 from sim.virtual_clock import MILLISECOND_NS
-from tests.releases.first_core import FirstCore
+from tests.releases.earlier_cores import EarlierCore, FirstCore
 
 AWAY_MS = 1_000
 """From the goodbye of one release to the start of the other."""
@@ -32,7 +32,8 @@ class Upgrade:
 
     observes = (ClientMoved,)
 
-    def __init__(self) -> None:
+    def __init__(self, earlier: type[EarlierCore]) -> None:
+        self._earlier = earlier
         self.upgraded: set[str] = set()
         self.moves = 0
         self.cluster: Cluster
@@ -42,7 +43,7 @@ class Upgrade:
         return self
 
     def make_core(self, **arguments: Any) -> Core:
-        kind = Gateway if arguments["keyring"].name in self.upgraded else FirstCore
+        kind = Gateway if arguments["keyring"].name in self.upgraded else self._earlier
         core: Core = kind(**arguments)
         return core
 
@@ -81,9 +82,11 @@ class Upgrade:
         }
 
 
-def upgrade(*, gateways: int, clients: int, seed: int) -> tuple[dict[str, int], Violation | None]:
+def upgrade(
+    *, gateways: int, clients: int, seed: int, earlier: type[EarlierCore] = FirstCore
+) -> tuple[dict[str, int], Violation | None]:
     """Runs one. Raises NoHistoryError."""
-    upgrading = Upgrade()
+    upgrading = Upgrade(earlier)
     scenario = Scenario(
         name="upgrade",
         summary="every gateway is upgraded and taken back: nobody is taken for dead, nobody moves",

@@ -1,4 +1,4 @@
-"""The first release's core, driven as ours is: for meshes of both in the simulator.
+"""The cores of earlier releases behind the current interface, for mixed meshes in the simulator.
 
 Inputs and effects are the same classes in both releases, but for fields and kinds that came later. So values
 pass between them field by field; what the other side does not know is left out.
@@ -13,47 +13,50 @@ from collections.abc import Callable, Iterator
 from enum import Enum
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import msgspec
 
 from gossipsa.core.effects import Effect
+from gossipsa.core.gateway import Gateway
 from gossipsa.core.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import FIRST, made_once
+from tests.releases.earlier_release import BEFORE, FIRST, Release, made_once
 
-PACKAGE = "gossipsa_first"
-"""Under which it is imported beside ours."""
 _OURS = "gossipsa"
 _MOVED = ("core", "mesh")
 """Folders of ours whose modules stood at the top."""
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
 
 
-class FirstCore:
-    """`gossipsa.gateway.Gateway` of the first release, in the place of ours."""
+class EarlierCore:
+    """The `Gateway` of an earlier release, in place of the current one."""
+
+    release: ClassVar[Release]
+    package: ClassVar[str]
+    """The name under which that release is imported."""
 
     def __init__(
         self, *, keyring: Keyring, random: Any, entropy: Callable[[int], bytes], **rest: Any
     ) -> None:
-        _make_importable()
-        theirs = importlib.import_module(f"{PACKAGE}.wire.keyring").Keyring(
-            keys=translated(keyring._keys, PACKAGE),
-            identity=translated(keyring.own, PACKAGE),
-            trust=translated(keyring.trust, PACKAGE),
+        _make_importable(self.release, self.package)
+        theirs = importlib.import_module(f"{self.package}.wire.keyring").Keyring(
+            keys=translated(keyring._keys, self.package),
+            identity=translated(keyring.own, self.package),
+            trust=translated(keyring.trust, self.package),
             unix_s=keyring.calendar.now_s,
         )
-        settings = {name: translated(value, PACKAGE) for name, value in rest.items()}
-        gateway = importlib.import_module(f"{PACKAGE}.gateway").Gateway
+        settings = {name: translated(value, self.package) for name, value in rest.items()}
+        gateway = _known(Gateway, self.package)
         self._core = gateway(keyring=theirs, random=random, entropy=entropy, **settings)
 
     def handle(self, event: Input, *, now_ns: int) -> tuple[Effect, ...]:
-        if _counterpart(type(event), PACKAGE) is None:
+        if _counterpart(type(event), self.package) is None:
             # Its driver did not tell such things.
             return ()
-        effects = self._core.handle(translated(event, PACKAGE), now_ns=now_ns)
+        effects = self._core.handle(translated(event, self.package), now_ns=now_ns)
         return tuple(translated(effect, _OURS) for effect in effects if _counterpart(type(effect), _OURS))
 
     def next_deadline_ns(self) -> int | None:
@@ -67,6 +70,18 @@ class FirstCore:
     def client_statuses(self) -> tuple[ClientStatus, ...]:
         statuses: tuple[ClientStatus, ...] = translated(self._core.client_statuses(), _OURS)
         return statuses
+
+
+class FirstCore(EarlierCore):
+    """The core of the first release."""
+
+    release, package = FIRST, "gossipsa_first"
+
+
+class CoreBefore(EarlierCore):
+    """The core of the release before this one."""
+
+    release, package = BEFORE, "gossipsa_before"
 
 
 def translated(value: Any, to: str) -> Any:
@@ -116,16 +131,18 @@ def _modules(name: str, to: str) -> Iterator[str]:
 
 
 @cache
-def _make_importable() -> None:
+def _make_importable(release: Release, package: str) -> None:
     """Raises NoHistoryError."""
-    source = FIRST.source() / "gossipsa"
-    renamed = made_once(source.parent.with_name(PACKAGE), partial(_rename, source))
+    source = release.source() / "gossipsa"
+    renamed = made_once(
+        source.parent.with_name(f"{release.commit}-{package}"), partial(_rename, source, package)
+    )
     # At the end: `gossipsa` stays ours.
     sys.path.append(str(renamed))
 
 
-def _rename(source: Path, to: Path) -> None:
+def _rename(source: Path, package: str, to: Path) -> None:
     for file in source.rglob("*.py"):
-        renamed = to / PACKAGE / file.relative_to(source)
+        renamed = to / package / file.relative_to(source)
         renamed.parent.mkdir(parents=True, exist_ok=True)
-        renamed.write_text(_IMPORT.sub(rf"\1{PACKAGE}", file.read_text()))
+        renamed.write_text(_IMPORT.sub(rf"\1{package}", file.read_text()))

@@ -1,0 +1,75 @@
+"""Everything that a released version offered is still offered: see `interface.py` for what is compared."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+import pytest
+
+from tests.releases.earlier_release import BEFORE, FIRST, ROOT, NoHistoryError, Release
+
+Parameters = list[tuple[str, str, bool]]
+Interface = Mapping[str, Parameters | None]
+
+_POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
+
+
+def interface_of(source: Path, *, with_python_names: bool = True) -> Interface:
+    script = [sys.executable, "-P", str(Path(__file__).with_name("interface.py"))]
+    options = [] if with_python_names else ["--no-python-names"]
+    return json.loads(subprocess.check_output([*script, *options], cwd=source))
+
+
+def breaks(released: Interface, current: Interface) -> Iterator[str]:
+    """One line for each use of the released interface that the current one would refuse."""
+    for item, parameters in released.items():
+        if item.startswith("imported "):
+            continue
+        found = item if item in current else item.replace("name ", "imported ", 1)
+        if found not in current:
+            yield f"{item} is gone"
+        elif parameters is not None and (now := current[found]) is not None:
+            yield from (f"{item}: {change}" for change in _changes(parameters, now))
+
+
+def _changes(released: Parameters, current: Parameters) -> Iterator[str]:
+    now = {name: (index, kind) for index, (name, kind, _) in enumerate(current)}
+    for index, (name, kind, _) in enumerate(released):
+        if name not in now:
+            yield f"parameter {name} is gone"
+        elif kind in _POSITIONAL and (now[name][0] != index or now[name][1] not in _POSITIONAL):
+            yield f"parameter {name} has lost its position"
+    required = {name for name, _, is_required in released if is_required}
+    for name, _, is_required in current:
+        if is_required and name not in required:
+            yield f"parameter {name} needs a default"
+
+
+@pytest.fixture(scope="module")
+def current() -> Interface:
+    return interface_of(ROOT)
+
+
+@pytest.mark.parametrize("release", [FIRST, BEFORE], ids=["first", "before"])
+def test_released_interface_is_still_offered(release: Release, current: Interface) -> None:
+    """BEFORE has moved modules of FIRST. The Python names that it kept are compared as its own."""
+    try:
+        released = interface_of(release.source(), with_python_names=release is not FIRST)
+    except NoHistoryError as error:
+        pytest.skip(str(error))
+    assert {"flag gossipsa status --json", "setting replication.replicas", "request drain"} <= set(released)
+    found = list(breaks(released, current))
+    assert not found, "\n".join(found)
+
+
+def test_breaking_changes_are_found() -> None:
+    a, b = ("a", "POSITIONAL_OR_KEYWORD", True), ("b", "POSITIONAL_OR_KEYWORD", False)
+    released = {"name m:f": [a, b], "imported m:Path": None}
+    assert not list(breaks(released, {"imported m:f": [a, b, ("c", "KEYWORD_ONLY", False)]}))
+    for changed in ([a], [b, a], [a, b, ("c", "KEYWORD_ONLY", True)], [a, ("b", b[1], True)]):
+        assert list(breaks(released, {"name m:f": changed}))
+    assert list(breaks(released, {})) == ["name m:f is gone"]
