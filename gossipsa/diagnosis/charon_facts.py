@@ -1,16 +1,18 @@
-"""What a running charon says of itself by VICI. Of secrets only whether there are any."""
+"""Facts about a running charon, from VICI and its configuration files. Secrets are only counted."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from ipaddress import ip_address
 from pathlib import Path
 
 import trio
 
+from gossipsa.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
 from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.strongswan.pool_listing import Pool as Pool  # noqa: PLC0414
+from gossipsa.strongswan.pool_listing import list_pools
 from gossipsa.strongswan.sa_listing import ListedConnection, connections_in
 from gossipsa.strongswan.vici import ViciCommands, message_of
 from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
@@ -31,28 +33,18 @@ class Certificate:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pool:
-    """Addresses that charon leases."""
-
-    base: str
-    """The address that they are counted from."""
-    size: int
-
-    def __str__(self) -> str:
-        """First and last address."""
-        try:
-            return f"{self.base}-{ip_address(self.base) + max(0, self.size - 1)}"
-        except ValueError:
-            return self.base
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectionFacts:
-    """A connection, and how both sides prove who they are."""
+    """A loaded connection, and how its two ends authenticate."""
 
     listed: ListedConnection
     needs_shared_key: bool
     needs_private_key: bool
+    local_identity: str = ""
+    """The gateway's IKE identity; empty if charon uses its address."""
+    reauth_s: int = 0
+    """After how long clients must reauthenticate; 0 for never."""
+    remote_addresses: tuple[str, ...] = ()
+    """As configured: addresses, names, networks or %any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,11 +57,21 @@ class CharonFacts:
     ike_sas: int
     connections: dict[str, ConnectionFacts] = field(default_factory=dict)
     pools: dict[str, Pool] = field(default_factory=dict)
+    """Only the pools that VICI lists, which swanctl loaded. `all_pools` has those of every source."""
     full_pools: tuple[str, ...] = ()
     certificates: tuple[Certificate, ...] = ()
     shared_keys: int = 0
     private_keys: int = 0
     algorithms: frozenset[str] = frozenset()
+    daemon: str = "charon"
+    """`charon` or `charon-systemd`: also the section of strongswan.conf that it reads first."""
+    configuration: CharonConfiguration = field(default_factory=CharonConfiguration)
+    """Its files, reduced to the connections that are loaded. `read_charon` leaves this empty."""
+
+    @property
+    def all_pools(self) -> tuple[Pool, ...]:
+        """Every pool, whatever its source, with the connections that use it."""
+        return list_pools(self.configuration, loaded=self.pools)
 
     @property
     def has_ha(self) -> bool:
@@ -78,18 +80,22 @@ class CharonFacts:
 
 
 def find_charon(paths: Sequence[Path] = VICI_PATHS) -> CharonFacts:
-    """Asks the first charon that answers. Raises CharonUnavailableError."""
+    """Query the first charon that answers, and read its files. Raises CharonUnavailableError."""
     complaints = []
     for path in paths:
         try:
-            return trio.run(read_charon, path)
+            charon = trio.run(read_charon, path)
         except CharonUnavailableError as error:
             complaints.append(str(error))
+            continue
+        loaded = {name: tuple(each.listed.children) for name, each in charon.connections.items()}
+        files = read_charon_configuration(daemon=charon.daemon)
+        return replace(charon, configuration=files.reduced_to(loaded, has_stroke="stroke" in charon.plugins))
     raise CharonUnavailableError("; ".join(complaints))
 
 
 async def read_charon(path: Path) -> CharonFacts:
-    """Raises CharonUnavailableError."""
+    """Query charon over VICI. Raises CharonUnavailableError."""
     commands = ViciCommands(path, timeout_ns=_TIMEOUT_NS)
     try:
         stats = await commands.request("stats")
@@ -104,20 +110,21 @@ async def read_charon(path: Path) -> CharonFacts:
         pools = subsections(await _ask(commands, "get-pools"))
         algorithms = subsections(await _ask(commands, "get-algorithms"))
         plugins = stats.get("plugins")
+        version = await commands.request("version")
         return CharonFacts(
             vici_path=path,
-            version=text(await commands.request("version"), "version"),
+            version=text(version, "version"),
+            daemon=text(version, "daemon") or "charon",
             plugins=frozenset(plugins if isinstance(plugins, list) else ()),
             ike_sas=_number(subsections(stats).get("ikesas", {}), "total"),
             connections=connections,
             pools={
-                name: Pool(base=text(each, "base"), size=_number(each, "size"))
+                name: Pool(name=name, base=text(each, "base"), size=_number(each, "size"))
                 for name, each in pools.items()
             },
+            # charon reassigns offline leases, so only online leases fill a pool.
             full_pools=tuple(
-                name
-                for name, each in pools.items()
-                if 0 < _number(each, "size") <= _number(each, "online") + _number(each, "offline")
+                name for name, each in pools.items() if 0 < _number(each, "size") <= _number(each, "online")
             ),
             certificates=tuple(certificates),
             shared_keys=_length(await _ask(commands, "get-shared")),
@@ -129,7 +136,7 @@ async def read_charon(path: Path) -> CharonFacts:
 
 
 async def _ask(commands: ViciCommands, command: str) -> ViciMessage:
-    """An older charon does not know each of these."""
+    """Send a command that an older charon may not know. The answer is then empty."""
     try:
         return await commands.request(command)
     except CharonRefusedError:
@@ -140,6 +147,7 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
     sections = subsections(message)
     for name, listed in connections_in(message):
         rounds = subsections(sections[name])
+        remotes = sections[name].get("remote_addrs")
         classes = {
             end: {text(each, "class") for round_, each in rounds.items() if round_.startswith(end)}
             for end in ("local", "remote")
@@ -150,6 +158,9 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
                 listed=listed,
                 needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
                 needs_private_key=_PUBLIC_KEY in classes["local"],
+                local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
+                reauth_s=_number(sections[name], "reauth_time"),
+                remote_addresses=tuple(remotes) if isinstance(remotes, list) else (),
             ),
         )
 

@@ -10,7 +10,8 @@ from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import identity_text, read_identities, read_text
 from gossipsa.state_files import IDENTITIES_FILE, read_renewed
-from gossipsa.strongswan.configuration_file import parse_statements, read_settings
+from gossipsa.strongswan.configuration_file import parse_statements, read_settings, read_settings_file
+from gossipsa.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import GatewayRequest, JoinToken, decode_gateway_request, decode_token
 from gossipsa.wire.identity import make_request
@@ -60,7 +61,22 @@ def targets() -> Iterator[Target]:
         refuses=(ConfigurationError,),
         seeds=(b'charon {\n plugins {\n include x/*.conf\n ha { # c\n  local = "::1"\n } } }\n',),
         input_bytes_max=_BYTES_MAX,
-        covers=(name_of(parse_statements), name_of(read_settings), name_of(read_text)),
+        covers=(
+            name_of(parse_statements),
+            name_of(read_settings),
+            name_of(read_settings_file),
+            name_of(read_text),
+        ),
+        syntax=Syntax.TEXT,
+        growth=200,
+    )
+    yield Target(
+        name="ipsec-conf",
+        run=lambda data: list(parse_lines(data.decode(errors="replace"))),
+        refuses=(),
+        seeds=(b'include x/*.conf\nconn a # c\n also=b\n leftid = @#01 "C=\\"x\\\n"\n',),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(parse_lines), name_of(read_ipsec_conf)),
         syntax=Syntax.TEXT,
         growth=200,
     )
