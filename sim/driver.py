@@ -220,7 +220,7 @@ class Driver:
         self._policies.take(effect.client, outbound_blocks(effect.state))
         if not effect.stays_blocked:
             self.unblock(effect.client)
-        self._add_routes(effect.client, effect.state)
+        self._add_routes(effect.client, effect.state, effect.epoch.counter + effect.route_offset)
         daemon = self.host.ike_daemon
         known = daemon.find(effect.client) if daemon is not None else None
         if known is None:
@@ -369,12 +369,12 @@ class Driver:
 
     def _route(self, effect: effects.RouteClient) -> None:
         if effect.present:
-            self._add_routes(effect.client, effect.state)
+            self._add_routes(effect.client, effect.state, effect.generation)
         else:
             self.delete_routes(effect.client, effect.state)
 
-    def _add_routes(self, client: ClientId, state: ClientState) -> None:
-        routes = client_routes(state)
+    def _add_routes(self, client: ClientId, state: ClientState, generation: int) -> None:
+        routes = [msgspec.structs.replace(route, generation=generation) for route in client_routes(state)]
         self._routes.release(client)
         self._routes.take(client, (route.destination for route in routes))
         self.host.kernel.add_routes(routes)

@@ -121,6 +121,8 @@ class ActivateClient(Effect, frozen=True):
     message_id_initiator: int
     stays_blocked: bool = False
     """True if there is a key of which we have no number: UnblockClient comes when it is replaced."""
+    route_offset: int = 0
+    """Added to the epoch's counter to give the generation of the client's routes."""
 
 
 class UnblockClient(Effect, frozen=True):
@@ -195,6 +197,8 @@ class RouteClient(Effect, frozen=True):
     client: ClientId
     state: ClientState
     present: bool
+    generation: int = 1
+    """See `ClientRecord.route_generation`."""
 
 
 class DeleteUnusedRoutes(Effect, frozen=True):

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 from contextlib import contextmanager
 from typing import TypeVar
 
+import msgspec
 import trio
 
 from gossipsa.daemon import ike_daemon
@@ -61,7 +62,8 @@ class Backends:
         self._destinations: SharedUse[Destination] = SharedUse()
         self._routed: dict[ClientId, tuple[ClientRoute, ...]] = {}
         """Clients to whom our routes lead."""
-        self._inherited: dict[Destination, None] | None = None
+        self._generations: dict[ClientId, int] = {}
+        self._inherited: dict[Destination, int] | None = None
 
     def blocks_held(self) -> int:
         """Blocks that some client needs."""
@@ -230,6 +232,14 @@ class Backends:
         routes = {client: client_routes(state) for client, state in states.items()}
         return await self.for_clients(self.kernel.check_routes, routes)
 
+    def raise_generation(self, client: ClientId, generation: int) -> None:
+        """Set the generation that a client's routes get from now on. It never falls."""
+        self._generations[client] = max(generation, self._generations.get(client, 0))
+
+    def generation_of(self, client: ClientId) -> int:
+        """Return the generation of a client's routes; 0 if it has none."""
+        return self._generations.get(client, 0)
+
     async def route(self, states: Mapping[ClientId, ClientState], *, moved: bool) -> Reasons:
         """Lead traffic to clients.
 
@@ -249,11 +259,23 @@ class Backends:
             released = self._destinations.release(client)
             self._destinations.take(client, destinations)
             is_ours = moved or self._announces_own or client in self._routed
-            if is_ours or not inherited.keys().isdisjoint(destinations):
+            if found := [inherited[each] for each in destinations if each in inherited]:
+                # The record may have been lost in the restart. A former owner's route must not win again.
+                self.raise_generation(client, max(found))
+            if is_ours or found:
                 wanted[client] = self._routed[client] = routes
                 outdated[client] = tuple(each for each in released if each not in self._destinations)
-        reasons = await self.for_clients(self.kernel.add_routes, wanted)
+        reasons = await self.for_clients(self._add_routes, wanted)
         return await self.for_clients(self.kernel.delete_routes, outdated) | reasons
+
+    async def _add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        """Add routes, each with the highest generation among the clients that share its destination."""
+        ranked = []
+        for route in routes:
+            users = self._destinations.users_of(route.destination)
+            generation = max(map(self.generation_of, users), default=0)
+            ranked.append(msgspec.structs.replace(route, generation=generation or None))
+        return await self.kernel.add_routes(ranked)
 
     def is_outdated(self, client: ClientId, state: ClientState) -> bool:
         """True if our routes lead to a client, and not by the SAs that it has now."""
@@ -268,7 +290,13 @@ class Backends:
             self._routed.pop(client, None)
             # After a restart of ours the kernel has routes that we do not remember.
             self._destinations.take(client, (route.destination for route in client_routes(state)))
+            destinations = self._destinations.of(client)
             unused[client] = self._destinations.release(client)
+            generation = self._generations.pop(client, 0)
+            for destination in destinations:
+                # The route keeps its metric, so the clients that remain take over its generation.
+                for other in self._destinations.users_of(destination):
+                    self.raise_generation(other, generation)
             for destination in unused[client]:
                 inherited.pop(destination, None)
         return await self.for_clients(self.kernel.delete_routes, unused)
@@ -295,11 +323,11 @@ class Backends:
             return tuple(blocks)
         return tuple([pair for pair in blocks if self._served.user_of(pair, besides=client) is None])
 
-    async def _inherited_routes(self) -> dict[Destination, None]:
-        """What had a route of ours when we began."""
+    async def _inherited_routes(self) -> dict[Destination, int]:
+        """Return the routes that an earlier instance left, with their generations."""
         if self._inherited is None:
             try:
-                self._inherited = dict.fromkeys(await self.kernel.routes())
+                self._inherited = dict(await self.kernel.route_generations())
             except KernelError:
                 return {}
         return self._inherited

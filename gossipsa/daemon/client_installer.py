@@ -160,6 +160,8 @@ class ClientInstaller:
         """
         batch = [effect for effect in batch if effect.client in self._installed]
         states = {effect.client: effect.state for effect in batch}
+        for effect in batch:
+            self._backends.raise_generation(effect.client, effect.epoch.counter + effect.route_offset)
         refused = await self._backends.route(states, moved=True)
         self._report_routes(refused)
         astray = await self._backends.check_routes(only(states, refused))
@@ -243,6 +245,9 @@ class ClientInstaller:
         """Add routes where they are ours to make, or delete them. Refusals are reported."""
         here = {effect.client: effect.state for effect in batch if effect.present}
         gone = {effect.client: effect.state for effect in batch if not effect.present}
+        for effect in batch:
+            if effect.present:
+                self._backends.raise_generation(effect.client, effect.generation)
         self._report_routes(await self._backends.route(here, moved=False))
         self._report_routes(await self._backends.delete_routes(gone))
         return ()

@@ -5,7 +5,7 @@ Batches answer per item, in order: None for done, a KernelError for refused. One
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 import msgspec
@@ -140,6 +140,8 @@ class ClientRoute(msgspec.Struct, frozen=True):
     is_leased: bool = False
     """An address that the IKE daemon assigned, perhaps out of the gateway's own network. All else is the
     client's word, and gets no route if it overlaps a network of the gateway."""
+    generation: int | None = None
+    """The higher the generation, the lower the route's metric. None gives the lowest metric."""
 
     @property
     def virtual_address(self) -> IpAddress:
@@ -204,6 +206,9 @@ class Kernel(Protocol):
 
     async def routes(self) -> tuple[Destination, ...]:
         """What has a route under gossipsa's routing protocol number."""
+
+    async def route_generations(self) -> Mapping[Destination, int]:
+        """The generation of each of those routes; 0 where it is unknown. Raises KernelError."""
 
     def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]: ...
 

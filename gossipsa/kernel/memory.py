@@ -156,6 +156,10 @@ class MemoryKernel:
         await trio.lowlevel.checkpoint()
         return self.sad.routes()
 
+    async def route_generations(self) -> dict[Destination, int]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.route_generations()
+
     def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
         return self._limits
 

@@ -144,7 +144,7 @@ class MemorySad:
         """The one that was added last: nearly always the only one, and found without hashing an address."""
         self._policies: dict[Prefix, list[SaId]] = {}
         self._blocked: NetworkIndex[OutboundBlock] = NetworkIndex()
-        self._routes: dict[Destination, IpAddress] = {}
+        self._routes: dict[Destination, int] = {}
         self._limit_events: deque[PacketLimitReached] = deque(maxlen=_LIMIT_EVENTS_MAX)
         self._refusals: dict[Operation, deque[int]] = {operation: deque() for operation in Operation}
 
@@ -189,6 +189,9 @@ class MemorySad:
 
     def routes(self) -> tuple[Any, ...]:
         return tuple(self._routes)
+
+    def route_generations(self) -> dict[Destination, int]:
+        return dict(self._routes)
 
     def take_limit_events(self) -> tuple[PacketLimitReached, ...]:
         """Return the events since the last call, oldest first; the newest 65,536 of them."""
@@ -381,7 +384,7 @@ class MemorySad:
             self._policies.pop(network, None)
 
     def _add_route(self, route: ClientRoute) -> None:
-        self._routes[route.destination] = route.towards
+        self._routes[route.destination] = route.generation or 0
 
     def _delete_route(self, destination: Destination) -> None:
         self._routes.pop(destination, None)

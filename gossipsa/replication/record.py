@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import msgspec
 from msgspec import Meta
@@ -45,6 +45,7 @@ _PARTS_OF_CHILD = 8
 _BYTES_A_PART = 512
 SEQUENCE_MAX = 1 << 62
 """Far above what changes reach."""
+ROUTE_OFFSET_MAX = 1 << 24
 
 _NOBODY = BootId(bytes(BOOT_ID_BYTES))
 
@@ -68,6 +69,9 @@ class KeyNumbers(Value, frozen=True):
 
 class ClientRecord(Value, frozen=True):
     """One client, as its owner describes it to the replicas."""
+
+    FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
+    HINTS: ClassVar[tuple[str, ...]] = ("route_offset",)
 
     client: SentClient
     owner: SentName
@@ -93,6 +97,13 @@ class ClientRecord(Value, frozen=True):
     which the client may not have taken yet; None if it has taken all."""
     found_ike_sa: IkeSpis | None = None
     """An IKE_SA that was in use already when its owner made this record, as an earlier one was lost."""
+    route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
+    """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
+
+    @property
+    def route_generation(self) -> int:
+        """Rises with each change of owner. Routers prefer the route with the highest generation."""
+        return self.epoch.counter + self.route_offset
 
     @property
     def parts(self) -> int:

@@ -41,7 +41,7 @@ from gossipsa.replication.messages import (
 )
 from gossipsa.replication.owned_index import OwnedIndex
 from gossipsa.replication.owned_record import Copy, OwnedRecord
-from gossipsa.replication.record import ClientRecord, KeyNumbers, received_by
+from gossipsa.replication.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
 from gossipsa.replication.refusals import Refusals
 from gossipsa.replication.sent_request import SentRequest
 from gossipsa.replication.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
@@ -318,6 +318,15 @@ class Replicator:
         obeyed = owned.record.obeyed
         if obeyed is None or redirect.message_id >= obeyed.message_id:
             self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect))
+
+    def raise_route_generation(self, client: ClientId, generation: int) -> bool:
+        """Give an owned client at least this route generation. Returns True if its record changed."""
+        owned = self._owned[client]
+        offset = min(generation - owned.record.epoch.counter, ROUTE_OFFSET_MAX)
+        if offset <= owned.record.route_offset:
+            return False
+        self._bump(owned, msgspec.structs.replace(owned.record, route_offset=offset))
+        return True
 
     def note_untaken(self, client: ClientId, request: SentRequest | None) -> None:
         """Whoever takes an owned client over must know which requests it may be waiting for."""

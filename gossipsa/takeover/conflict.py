@@ -31,6 +31,7 @@ from gossipsa.takeover.installing import Removals
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.route_generations import route_of
 from gossipsa.takeover.states import AT_TARGET, Event, State
 
 _MS = 1_000_000
@@ -156,6 +157,8 @@ class Conflicts(Part):
         self._cases.own(
             lost.succeeded_by(self._me.gateway, Epoch.above(counter, self._me.boot)), former=former
         )
+        # The rival's route may outlive the rival.
+        self._outbox.do(route_of(case.record))
         self._outbox.report("owner-asserted", client=record.client, gateway=rival.gateway)
         if contest is not None and contest.rival.gateway != rival.gateway:
             # One with the same id has a lower epoch than ours now, or comes up again. Others never would.

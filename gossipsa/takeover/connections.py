@@ -30,6 +30,7 @@ from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import FRESH_NS, Conflicts
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.route_generations import RouteGenerations
 from gossipsa.takeover.takeovers import Takeovers
 
 _INTERVAL_NS = 200_000_000
@@ -51,6 +52,7 @@ class Connections(Part):
         self._takeovers = takeovers
         self._conflicts = conflicts
         self._looked_ns = 0
+        self.route_generations = RouteGenerations(shared)
 
     def served_here(self, record: ClientRecord) -> Iterator[Case]:
         """Owned clients that may have taken the place of another connection of their peer, or lost it."""
@@ -62,6 +64,7 @@ class Connections(Part):
     def look_at_peer(self, case: Case, *, now_ns: int) -> None:
         """Something is new of an owned client: looks at whatever else is here of its peer."""
         others = self._store.predecessors(case.record)
+        self.route_generations.supersede(case, others, now_ns=now_ns)
         if not others:
             return
         self._note(case, self._rivals_of(case.record))
@@ -122,6 +125,8 @@ class Connections(Part):
             known: the version that was here before, if there was one: who else has the client was told then,
                 and may be the newer one of the two unless the client has spoken since.
         """
+        if known is None or known.epoch != record.epoch:
+            self.route_generations.note(record, now_ns=now_ns)
         for case in tuple(self.served_here(record)):
             is_same = record.state.shares_ike_sa(case.record.state)
             if record.client in case.whereabouts.older and not is_same:

@@ -14,6 +14,7 @@ from gossipsa.takeover.connections import Connections, has_spoken
 from gossipsa.takeover.coordinator import Coordinator
 from gossipsa.takeover.messages import Claim, CloseWindows
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.route_generations import route_of
 
 _FINDING_NS = 2_000_000_000
 """What the IKE daemon tells sooner after a client was adopted may have happened before."""
@@ -76,7 +77,7 @@ class OwnClients(Part):
             # Charon tells of them after the client.
             self._leased(case.record)
         if _behind(before.state) != _behind(state):
-            self._outbox.do(RouteClient(client=client, state=state, present=True))
+            self._outbox.do(route_of(case.record))
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
                 # An earlier boot may have left a block: only now it is known of what.
                 self._outbox.do(UnblockClient(client=client, state=state))

@@ -9,6 +9,7 @@ skipped. So nothing new is said to a gateway of a lower level. Declarations tell
 
     class Bar(Value, frozen=True):
         FIELDS_AT: ClassVar[dict[int, int]] = {1: 3}     of its fields, the first three exist at level 1
+        HINTS: ClassVar[tuple[str, ...]] = ("baz",)      this newer field is omitted there, even if set
 
     class Baz(IntEnum):
         @property
@@ -83,7 +84,7 @@ def _reduced_struct(value: msgspec.Struct, level: int) -> list[Any]:
     fields = msgspec.structs.fields(kind)
     count = _fields_at(kind, level)
     for field in fields[count:]:
-        if getattr(value, field.name) != field.default:
+        if getattr(value, field.name) != field.default and field.name not in kind.__dict__.get("HINTS", ()):
             raise NotAtLevelError(f"{kind.__name__}.{field.name} is not known at level {level}")
     tag = kind.__struct_config__.tag
     reduced = [_reduced(getattr(value, field.name), level) for field in fields[:count]]

@@ -20,6 +20,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 TESTS = [
     "tests/kernel/test_contract.py",
     "tests/kernel/xfrm/test_real_policies.py",
+    "tests/kernel/xfrm/test_real_route_metrics.py",
     "tests/kernel/xfrm/test_real_interfaces.py",
     "tests/kernel/xfrm/test_real_associations.py",
     "tests/kernel/xfrm/test_real_own_clients.py",

@@ -111,6 +111,10 @@ class ClientRoutes:
         found.update(dict.fromkeys(map(destination_of, self._guards.guarded)))
         return tuple(found)
 
+    async def generations(self) -> dict[Destination, int]:
+        """Return the generation of all that `dump` lists; 0 where it is unknown. Raises KernelError."""
+        return dict.fromkeys(map(destination_of, self._guards.guarded), 0) | await self._routes.generations()
+
     async def _ways(self, routes: Sequence[ClientRoute]) -> list[TunnelInterface | KernelError | None]:
         """For each route the interface into which it must lead, or None, or why there is none."""
         ids = tuple(dict.fromkeys(carrier for route in routes for carrier in route.carriers))

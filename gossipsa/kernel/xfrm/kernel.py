@@ -59,7 +59,10 @@ class XfrmSettings:
     routing_table: int = 254
     """Table of our routes; 254 is the main one."""
     route_metric: int = 118
-    """Metric of our routes. A route of the same destination and metric is replaced, whoever made it."""
+    """Lowest metric of client routes. Any other route with the same destination and metric is replaced."""
+    route_metric_steps: int = 800
+    """A client route's metric starts just below `route_metric + route_metric_steps` and falls with each
+    change of owner. 0 keeps it at `route_metric`. The default stays below IPv6's default metric, 1024."""
     block_priority: int = 0
     """Priority of block policies: below every priority that the IKE daemon uses; charon's begin at 1."""
     announce_own_clients: bool = False
@@ -86,6 +89,7 @@ class XfrmSettings:
             "routing_protocol": (1, 255),
             "routing_table": (1, 2**32 - 1),
             "route_metric": (0, 2**32 - 1),
+            "route_metric_steps": (0, 900_000),
             "block_priority": (0, 2**32 - 1),
             "replay_window_packets": (1, WINDOW_PACKETS_MAX),
             "limit_events_max": (1, 2**20),
@@ -137,6 +141,7 @@ class XfrmKernel:
             protocol=settings.routing_protocol,
             table=settings.routing_table,
             metric=settings.route_metric,
+            metric_steps=settings.route_metric_steps,
         )
         self._routes = ClientRoutes(
             associations=associations, route=route, routes=routes, guards=Guards(xfrm, left=left)
@@ -191,6 +196,9 @@ class XfrmKernel:
 
     async def routes(self) -> tuple[Destination, ...]:
         return await self._routes.dump()
+
+    async def route_generations(self) -> dict[Destination, int]:
+        return await self._routes.generations()
 
     def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
         return self._limits

@@ -9,10 +9,12 @@ import errno
 import ipaddress
 import struct
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address
 from socket import AF_INET, AF_INET6
 from typing import NamedTuple
+
+import trio
 
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
@@ -30,6 +32,7 @@ from gossipsa.kernel.xfrm.netlink import (
 )
 from gossipsa.kernel.xfrm.pacing import paced
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.kernel.xfrm.route_metrics import RouteMetrics
 from gossipsa.kernel.xfrm.uapi import family_of
 
 RTM_NEWROUTE = 24
@@ -47,6 +50,8 @@ _RTM_F_FIB_MATCH = 0x2000
 _SCOPE_UNIVERSE = 0
 _SCOPE_LINK = 253
 _SCOPE_ANY = 255
+_IPV6_DEFAULT_METRIC = 1024
+"""What the kernel stores for an IPv6 route with metric 0."""
 _RTMSG = struct.Struct("=8BI")
 """rtmsg: family, prefix lengths of destination and source, TOS, table, protocol, scope, type, flags."""
 _ATTRIBUTE = struct.Struct("=HH")
@@ -71,15 +76,20 @@ class Routes:
     Args:
         protocol: routing protocol number that marks our routes (rtm_protocol).
         table: routing table.
-        metric: of our routes. One that nobody else uses, since a route of the same destination and metric is
-            replaced whoever made it.
+        metric, metric_steps: see `RouteMetrics`. Adding a route replaces any other route with the same
+            destination and metric.
     """
 
-    def __init__(self, requests: RequestSocket, *, protocol: int, table: int, metric: int) -> None:
+    def __init__(
+        self, requests: RequestSocket, *, protocol: int, table: int, metric: int, metric_steps: int = 0
+    ) -> None:
         self._requests = requests
         self._protocol = protocol
         self._table = table
-        self._metric = metric
+        self._metrics = RouteMetrics(metric, metric_steps)
+        self._installed: dict[Destination, set[int]] | None = None
+        """The metrics in use for each destination. The kernel treats each metric as a separate route."""
+        self._changing = trio.Lock()
 
     async def add(
         self, routes: Sequence[ClientRoute], *, interfaces: Sequence[int | None] | None = None
@@ -97,31 +107,65 @@ class Routes:
         )
         found = await self._requests.ask([encode_lookup(address) for address in outer], decode_next_hop)
         next_hops = dict(zip(outer, found, strict=True))
-        messages: list[tuple[int, bytearray]] = []
-        async for index, route in paced(enumerate(routes)):
-            interface = into[index]
-            next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
-            if isinstance(next_hop, Refusal):
-                answers[index] = next_hop.to_error(f"no route to {route.towards}")
-            else:
-                messages.append((index, self._encode(RTM_NEWROUTE, route.destination, next_hop)))
-        refusals = await self._requests.execute([message for _, message in messages])
-        for (index, _), refusal in zip(messages, refusals, strict=True):
-            if refusal is not None:
-                answers[index] = refusal.to_error(f"add route for {routes[index].destination}")
-        return tuple(answers)
+        async with self._changing:
+            installed = await self._installed_metrics()
+            messages: list[tuple[int, int, bytearray]] = []
+            async for index, route in paced(enumerate(routes)):
+                interface = into[index]
+                next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
+                if isinstance(next_hop, Refusal):
+                    answers[index] = next_hop.to_error(f"no route to {route.towards}")
+                    continue
+                metric = self._metrics.metric_of(route.generation)
+                if not metric and route.destination.version == 6:
+                    metric = _IPV6_DEFAULT_METRIC
+                installed.setdefault(route.destination, set()).add(metric)
+                messages.append(
+                    (index, metric, self._encode(RTM_NEWROUTE, route.destination, next_hop, metric))
+                )
+            refusals = await self._requests.execute([message for _, _, message in messages])
+            current: dict[Destination, int | None] = {}
+            for (index, metric, _), refusal in zip(messages, refusals, strict=True):
+                if refusal is None:
+                    current[routes[index].destination] = metric
+                else:
+                    answers[index] = refusal.to_error(f"add route for {routes[index].destination}")
+            # The old route goes after the new one exists, so the routing daemon never withdraws the prefix.
+            failures = await self._delete_except(current)
+        return tuple(
+            answer or failures.get(route.destination) for route, answer in zip(routes, answers, strict=True)
+        )
 
     async def delete(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
-        messages = [
-            self._encode(RTM_DELROUTE, destination, None) async for destination in paced(destinations)
+        """Delete the client routes to these destinations, whatever their metrics. Raises KernelError."""
+        async with self._changing:
+            failures = await self._delete_except(dict.fromkeys(destinations))
+        return tuple(map(failures.get, destinations))
+
+    async def _delete_except(self, kept: Mapping[Destination, int | None]) -> dict[Destination, KernelError]:
+        """Delete each destination's routes, except the one with the given metric. Returns the failures."""
+        installed = await self._installed_metrics()
+        stale = [
+            (destination, metric)
+            for destination, current in kept.items()
+            for metric in sorted(installed.get(destination, ()))
+            if metric != current
         ]
-        refusals = await self._requests.execute(messages)
-        return tuple(
-            None
-            if refusal is None or refusal.errno == errno.ESRCH
-            else refusal.to_error(f"delete route for {destination}")
-            for destination, refusal in zip(destinations, refusals, strict=True)
+        refusals = await self._requests.execute(
+            [
+                self._encode(RTM_DELROUTE, destination, None, metric)
+                async for destination, metric in paced(stale)
+            ]
         )
+        failures = {}
+        for (destination, metric), refusal in zip(stale, refusals, strict=True):
+            if refusal is not None and refusal.errno != errno.ESRCH:
+                failures[destination] = refusal.to_error(f"delete route for {destination}")
+                continue
+            installed[destination].discard(metric)
+            if not installed[destination]:
+                del installed[destination]
+        return failures
 
     async def overlaps(self, routes: Sequence[ClientRoute]) -> dict[Destination, Network]:
         """Find what is not behind the client alone, and which of the gateway's own networks it touches.
@@ -144,12 +188,32 @@ class Routes:
         }
 
     async def dump(self) -> tuple[Destination, ...]:
-        """What has one of our routes. Raises KernelError."""
+        """Return the destinations of all client routes. Raises KernelError."""
+        return tuple(await self.generations())
 
-        def decode(buffer: memoryview, start: int, end: int) -> Destination | None:
-            return decode_own_route(buffer, start, end, protocol=self._protocol, table=self._table)
+    async def generations(self) -> dict[Destination, int]:
+        """Read the generation of each client route from the kernel. Raises KernelError."""
+        async with self._changing:
+            self._installed = await self._read_metrics()
+            return {
+                destination: max(map(self._metrics.generation_of, metrics))
+                for destination, metrics in self._installed.items()
+            }
 
-        found: list[Destination] = []
+    async def _installed_metrics(self) -> dict[Destination, set[int]]:
+        if self._installed is None:
+            self._installed = await self._read_metrics()
+        return self._installed
+
+    async def _read_metrics(self) -> dict[Destination, set[int]]:
+        def decode(buffer: memoryview, start: int, end: int) -> tuple[Destination, int] | None:
+            destination = decode_own_route(buffer, start, end, protocol=self._protocol, table=self._table)
+            if destination is None:
+                return None
+            _, attributes = _decode_route(buffer, start, end)
+            return destination, int.from_bytes(attributes.get(_RTA_PRIORITY, b""), sys.byteorder)
+
+        found: list[tuple[Destination, int]] = []
         for family in (AF_INET, AF_INET6):
             header = _RTMSG.pack(family, 0, 0, 0, 0, self._protocol, 0, 0, 0)
             request = _encode(RTM_GETROUTE, header, [(_RTA_TABLE, _NUMBER.pack(self._table))])
@@ -159,15 +223,21 @@ class Routes:
                 # Strict dumps answer so for a table that has never been used, or no IPv6 at all.
                 if error.errno not in (errno.ENOENT, errno.EOPNOTSUPP, errno.EAFNOSUPPORT):
                     raise
-        return tuple(found)
+        metrics: dict[Destination, set[int]] = {}
+        for destination, metric in found:
+            if self._metrics.is_of_client(metric):
+                metrics.setdefault(destination, set()).add(metric)
+        return metrics
 
-    def _encode(self, message_type: int, destination: Destination, next_hop: NextHop | None) -> bytearray:
+    def _encode(
+        self, message_type: int, destination: Destination, next_hop: NextHop | None, metric: int | None = None
+    ) -> bytearray:
         network = network_of(destination)
         address = network.network_address
         attributes = [
             (_RTA_DST, address.packed),
             (_RTA_TABLE, _NUMBER.pack(self._table)),
-            (_RTA_PRIORITY, _NUMBER.pack(self._metric)),
+            (_RTA_PRIORITY, _NUMBER.pack(self._metrics.lowest if metric is None else metric)),
         ]
         flags = 0
         if next_hop is None:
