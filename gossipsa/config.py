@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
@@ -17,6 +18,7 @@ from gossipsa.core.settings import (
 )
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.ike_addresses import IkeAddresses
 from gossipsa.key_files import read_gateway_keys, read_identity, read_trust_list
 from gossipsa.state_files import newest_identity, newest_trust_list
 from gossipsa.strongswan.settings import CharonSettings
@@ -72,6 +74,8 @@ class Configuration:
     """None: the in-memory kernel, which meets clients at `gateway.ike_port`."""
     finds_ike_addresses: bool = False
     """True if `gateway.ike_addresses` follow from the host's addresses, and change with them."""
+    public_ike_addresses: tuple[IpAddress, ...] = ()
+    """`[ike] public_addresses` as written. `gateway.ike_addresses` has the values in effect."""
     ike_probe_port: int
     """Port at which other gateways' IKE daemons are asked for a sign of life; the non-ESP marker is used on
     every port but 500."""
@@ -124,13 +128,19 @@ def load_configuration(file: Path) -> Configuration:
     if is_memory and has_ike_daemon:
         raise kernel.error("backend", 'the in-memory kernel needs ike = "none"')
 
-    ike_addresses = ike.take_addresses("addresses", ())
+    local, public = (_take_ike_addresses(ike, key) for key in ("addresses", "public_addresses"))
     # The in-memory kernel has no clients but those that a demonstration brings.
-    finds_addresses = not ike_addresses and not is_memory
-    if not ike_addresses:
-        ike_addresses = _find_addresses(advertise.address) if finds_addresses else (advertise.address,)
-    if any(address.is_unspecified for address in ike_addresses):
-        raise ike.error("addresses", "must be addresses that clients can send to")
+    finds_addresses = not local and not is_memory
+    if is_memory:
+        ike_addresses = IkeAddresses.of(local or (advertise.address,), public)
+    else:
+        ike_addresses = _pair_addresses(local, public, listen=listen.address, advertised=advertise.address)
+    for address in public:
+        if address not in ike_addresses.public:
+            raise ike.error(
+                "public_addresses",
+                f"{address} needs a local IPv{address.version} address: add that to `addresses`",
+            )
     ike_port = ike.take_number("port", IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT)
     default_probe_port = ike_port if is_memory else IKE_PORT
     probe_port = ike.take_number("probe_port", default_probe_port, lowest=1, highest=_HIGHEST_PORT)
@@ -182,6 +192,7 @@ def load_configuration(file: Path) -> Configuration:
         charon=charon,
         xfrm=xfrm,
         finds_ike_addresses=finds_addresses,
+        public_ike_addresses=public,
         ike_probe_port=probe_port,
         counters_interval_s=counters_interval_ms / _MS_PER_S,
         admin_socket=admin_socket,
@@ -210,15 +221,32 @@ def _take_section(top: ConfigTable, name: str, key: str, choices: tuple[str, ...
     return ConfigTable({key: choice}, file=top.file, path=name)
 
 
-def _find_addresses(known: IpAddress) -> tuple[IpAddress, ...]:
-    """Where clients of both families find this gateway, as far as the host tells."""
-    # Loads pyroute2, as the kernel's settings do.
-    from gossipsa.kernel.host_addresses import read_host_addresses, serving_addresses  # noqa: PLC0415
+def _take_ike_addresses(ike: ConfigTable, key: str) -> tuple[IpAddress, ...]:
+    addresses = ike.take_addresses(key, ())
+    if any(address.is_unspecified for address in addresses):
+        raise ike.error(key, "must be addresses that clients can send to")
+    if key == "public_addresses" and len({address.version for address in addresses}) != len(addresses):
+        raise ike.error(key, "must have at most one address of each family")
+    return addresses
 
-    try:
-        return serving_addresses(known, read_host_addresses())
-    except KernelError:
-        return (known,)
+
+def _pair_addresses(
+    local: tuple[IpAddress, ...], public: tuple[IpAddress, ...], *, listen: IpAddress, advertised: IpAddress
+) -> IkeAddresses:
+    """Complete the configured IKE addresses from the mesh addresses and the host's addresses.
+
+    IKE is taken to pass the same NAT as the mesh. `addresses` may name either side of that NAT, because
+    earlier releases had only this one setting.
+    """
+    # Loads pyroute2, as the kernel's settings do.
+    from gossipsa.kernel import host_addresses  # noqa: PLC0415
+
+    inside = advertised
+    with suppress(KernelError):
+        inside = host_addresses.local_mesh_address(listen, advertised)
+        local = local or host_addresses.serving_addresses(inside, host_addresses.read_host_addresses())
+    local = tuple(inside if each == advertised else each for each in local or (inside,))
+    return IkeAddresses.of(local, (*public, advertised) if inside in local else public)
 
 
 def _take_seeds(table: ConfigTable) -> tuple[Endpoint, ...]:
@@ -240,7 +268,7 @@ def _take_gateway(
     *,
     mesh_endpoint: Endpoint,
     seeds: tuple[Endpoint, ...],
-    ike_addresses: tuple[IpAddress, ...],
+    ike_addresses: IkeAddresses,
     ike_port: int,
     swim: SwimSettings,
     replication: ReplicationSettings,
@@ -254,7 +282,8 @@ def _take_gateway(
             capacity=capacity,
             mesh_endpoint=mesh_endpoint,
             seeds=seeds,
-            ike_addresses=ike_addresses,
+            ike_addresses=ike_addresses.public,
+            translated_ike_addresses=ike_addresses.translated,
             ike_port=ike_port,
             swim=swim,
             replication=replication,

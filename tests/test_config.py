@@ -72,7 +72,8 @@ def test_example_describes_every_setting(tmp_path: Path) -> None:
     assert {key for key in keys(LAN) if not re.search(rf"\b{key}\b", text)} == set()
     assert set(tables["replication"]) == keys(ReplicationSettings())
     assert set(tables["takeover"]) == keys(TakeoverSettings())
-    assert set(tables["ike"]) == keys(CharonSettings()) | {"daemon", "addresses", "port", "probe_port"}
+    own = {"daemon", "addresses", "public_addresses", "port", "probe_port"}
+    assert set(tables["ike"]) == keys(CharonSettings()) | own
     own = {"backend", "counters_interval_ms"}
     assert set(tables["kernel"]) == keys(XfrmSettings(), without=("ike_port", "ike_nat_port")) | own
     assert configuration.gateway.swim == LAN

@@ -7,6 +7,8 @@ A client with MOBIKE that has changed its own network asks at all the addresses 
 the first one that answers (RFC 4555 section 3.5). Those that it learnt when it connected are the dead
 gateway's. So whoever calls it tells it all of its own, of both families, and those of the replicas: one of
 them takes over next.
+
+Behind a 1:1 NAT a client is served on the local address, and only ever told public ones.
 """
 
 from __future__ import annotations
@@ -16,6 +18,9 @@ from typing import Protocol
 from gossipsa.calls.redirect import Paths
 from gossipsa.core.peers import Peers
 from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
+from gossipsa.ike_addresses import replace_by_family
+from gossipsa.ikev2.nat_detection import is_encapsulated
+from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
 
@@ -50,22 +55,67 @@ class ToldAddresses:
     """Chooses where clients are served, and what they are told.
 
     Args:
-        own: where our own IKE daemon listens, until the mesh is told otherwise.
+        own: our public IKE addresses, until the membership entry has others.
+        translated: the local address of each family that is behind a 1:1 NAT.
         places: None if no address moves.
     """
 
     def __init__(
-        self, *, me: GatewayName, own: tuple[IpAddress, ...], peers: Peers, places: Places | None = None
+        self,
+        *,
+        me: GatewayName,
+        own: tuple[IpAddress, ...],
+        peers: Peers,
+        places: Places | None = None,
+        translated: tuple[IpAddress, ...] = (),
     ) -> None:
         self._me = me
         self._own = own
+        self._translated = translated
         self._peers = peers
         self._places = places
 
     @property
     def own(self) -> tuple[IpAddress, ...]:
-        """Where our IKE daemon listens now: what we tell the mesh."""
+        """Our public IKE addresses, as the membership entry has them."""
         return self._peers.ike_addresses(self._me) or self._own
+
+    @property
+    def local(self) -> tuple[IpAddress, ...]:
+        """The host's addresses that `own` lead to."""
+        return replace_by_family(self.own, self._translated)
+
+    def translate_to(self, translated: tuple[IpAddress, ...]) -> bool:
+        """Set the local addresses behind a NAT. Returns True if they changed."""
+        is_new, self._translated = translated != self._translated, translated
+        return is_new
+
+    def as_local(self, address: IpAddress) -> IpAddress:
+        """The local address for one of our public addresses; any other address unchanged."""
+        return replace_by_family((address,), self._translated)[0] if address in self.own else address
+
+    def is_unmoved(self, record: ClientRecord, local: IpAddress) -> bool:
+        """True if the client keeps sending to the same address when it is served on `local`.
+
+        Gateways behind different NATs may have the same private address.
+        """
+        if record.state.ike_sa.local.address != local:
+            return False
+        return local not in self._translated or record.owner == self._me
+
+    def nat_obstacle(self, record: ClientRecord, local: IpAddress) -> str:
+        """Why our NAT keeps a client from being served on `local`; empty if it does not.
+
+        The redirect would make the client detect the NAT and send ESP in UDP, which its SAs do not expect.
+        """
+        if local not in self._translated or is_encapsulated(record.state.ike_sa):
+            return ""
+        if self.is_unmoved(record, local):
+            return ""
+        return Obstacle.NOT_ENCAPSULATED.because(
+            f"this gateway is behind a NAT (local address {local}), and the client does not send ESP in UDP; "
+            "set encap = yes (ipsec.conf: forceencaps=yes) in the connection on the client's gateway"
+        )
 
     def serving(self, record: ClientRecord, remote: Endpoint) -> IpAddress | None:
         """Where we serve a client that is at `remote`; None if we have no address of its family."""
@@ -106,7 +156,7 @@ class ToldAddresses:
         return self._places.paths
 
     def _own_for(self, remote: Endpoint) -> IpAddress | None:
-        return next((own for own in self.own if own.version == remote.address.version), None)
+        return next((own for own in self.local if own.version == remote.address.version), None)
 
     def of_takers(self, owned: OwnedRecord) -> tuple[IpAddress, ...]:
         """From where a client of ours would be called if we died, the likeliest first.
@@ -130,5 +180,6 @@ class ToldAddresses:
         for holder in record.replicas:
             if holder.gateway != self._me and self._peers.is_live(holder.gateway):
                 found.update(dict.fromkeys(self._peers.ike_addresses(holder.gateway)))
-        found.pop(address, None)
+        public = replace_by_family((address,), self.own)[0] if address in self._translated else address
+        found.pop(public, None)
         return tuple(found)[:_ADDRESSES_MAX]

@@ -126,7 +126,11 @@ class Clients:
             entropy=entropy,
         )
         told_addresses = self._told_addresses = ToldAddresses(
-            me=me.gateway, own=settings.ike_addresses, peers=peers, places=self.service_addresses.places
+            me=me.gateway,
+            own=settings.ike_addresses,
+            translated=settings.translated_ike_addresses,
+            peers=peers,
+            places=self.service_addresses.places,
         )
         shared = Shared(
             me=me,
@@ -390,6 +394,9 @@ class Clients:
                 self.fitness.checked(event)
             case MoveClient():
                 self._planned_moves.wish(event, now_ns=now_ns)
+            case inputs.AddressesFound(translated=translated):
+                if self._told_addresses.translate_to(translated):
+                    self.fitness.means_changed()
             case inputs.MeansChanged():
                 self.fitness.means_changed()
             case inputs.PacketLimitReached():

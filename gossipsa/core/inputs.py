@@ -147,6 +147,8 @@ class AddressesFound(Input, frozen=True):
     """Where clients reach the IKE daemon now: at most one address of each family."""
 
     addresses: tuple[IpAddress, ...]
+    translated: tuple[IpAddress, ...] = ()
+    """The local address of each family that is behind a 1:1 NAT."""
 
 
 class MeshAddressFound(Input, frozen=True):

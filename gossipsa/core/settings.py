@@ -6,6 +6,7 @@ import msgspec
 
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
+from gossipsa.ike_addresses import IkeAddresses
 from gossipsa.swim.settings import SwimSettings
 
 _MS = 1_000_000
@@ -180,7 +181,9 @@ class GatewaySettings(msgspec.Struct, frozen=True, kw_only=True):
     """0 to 1000000. 0 keeps no records for others. A gateway with twice the capacity of the others gets up to
     twice the records: less among few, since it holds one copy of a record at most."""
     ike_addresses: tuple[IpAddress, ...]
-    """Addresses at which this gateway's IKE daemon serves clients, at most one of each family."""
+    """Public addresses: where clients and other gateways reach the IKE daemon. At most one of each family."""
+    translated_ike_addresses: tuple[IpAddress, ...] = ()
+    """The local address of each family in `ike_addresses` that is behind a 1:1 NAT."""
     ike_port: int = 4500
     """Port from which redirects are sent."""
     mesh_endpoint: Endpoint
@@ -199,9 +202,17 @@ class GatewaySettings(msgspec.Struct, frozen=True, kw_only=True):
         versions = [address.version for address in self.ike_addresses]
         if not versions or len(set(versions)) != len(versions):
             raise ConfigurationError("ike_addresses needs one address of each family that clients use")
-        for address in (*self.ike_addresses, self.mesh_endpoint.address):
+        translated = [address.version for address in self.translated_ike_addresses]
+        if len(set(translated) & set(versions)) != len(translated):
+            raise ConfigurationError("translated_ike_addresses needs one public address for each of its own")
+        for address in (*self.ike_addresses, *self.translated_ike_addresses, self.mesh_endpoint.address):
             if address in self.addresses.own:
                 raise ConfigurationError(
                     f"{address} is the gateway's own address and a service address: others ask at the first "
                     "whether the gateway lives before they take the second"
                 )
+
+    @property
+    def local_ike_addresses(self) -> tuple[IpAddress, ...]:
+        """The host's addresses on which the IKE daemon serves clients, in the order of `ike_addresses`."""
+        return IkeAddresses(self.ike_addresses, self.translated_ike_addresses).local

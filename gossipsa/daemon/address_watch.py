@@ -23,6 +23,7 @@ from gossipsa.daemon.mesh_address import MeshAddress
 from gossipsa.daemon.own_addresses import OwnAddresses
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import GatewayName, IpAddress
+from gossipsa.ike_addresses import IkeAddresses
 from gossipsa.state_files import read_pins
 
 
@@ -36,14 +37,15 @@ class AddressWatch:
     def __init__(
         self, configuration: Configuration, ike: IkeDaemon, *, tell: Callable[[Input], Awaitable[None]]
     ) -> None:
-        mesh = configuration.gateway.mesh_endpoint.address
+        mesh = self._advertised = configuration.gateway.mesh_endpoint.address
         self._configuration = configuration
         self._tell = tell
         self._holder: AddressHolder | None = None
         self._of_clients = (
             OwnAddresses(
                 mesh,
-                first=configuration.gateway.ike_addresses,
+                first=configuration.gateway.local_ike_addresses,
+                listen=configuration.listen.address,
                 named=getattr(ike, "local_addresses", tuple),
             )
             if configuration.finds_ike_addresses
@@ -104,7 +106,9 @@ class AddressWatch:
             ),
             settings=gateway.addresses,
             listed=listed,
-            fixed=lambda: frozenset((gateway.mesh_endpoint.address, *gateway.ike_addresses)),
+            fixed=lambda: frozenset(
+                (gateway.mesh_endpoint.address, *gateway.ike_addresses, *gateway.translated_ike_addresses)
+            ),
             tell=self._tell,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
@@ -115,8 +119,12 @@ class AddressWatch:
         if self._of_clients is not None:
             self._of_clients.look_again()
 
-    async def _take_addresses(self, addresses: tuple[IpAddress, ...]) -> None:
-        await self._tell(AddressesFound(addresses=addresses))
+    async def _take_addresses(self, local: tuple[IpAddress, ...]) -> None:
+        found = IkeAddresses.of(local, (*self._configuration.public_ike_addresses, self._advertised))
+        await self._tell(AddressesFound(addresses=found.public, translated=found.translated))
 
     async def _take_mesh_address(self, address: IpAddress) -> None:
+        self._advertised = address
+        if self._of_clients is not None:
+            self._of_clients.move_to(address)
         await self._tell(MeshAddressFound(address=address))

@@ -16,6 +16,8 @@ _PLACES = {
     "gateway.mesh_endpoint": "gateway.advertise",
     "gateway.seeds": "mesh.seeds",
     "gateway.ike_addresses": "ike.addresses",
+    "gateway.translated_ike_addresses": "ike.addresses",
+    "public_ike_addresses": "ike.public_addresses",
     "gateway.ike_port": "ike.port",
     "gateway.swim": "swim",
     "gateway.replication": "replication",

@@ -9,7 +9,7 @@ import trio
 
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
-from gossipsa.kernel.host_addresses import ask_host_addresses, serving_addresses
+from gossipsa.kernel.host_addresses import ask_host_addresses, local_mesh_address, serving_addresses
 from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.kernel.xfrm.request_socket import NetlinkSocket
 
@@ -24,7 +24,8 @@ class OwnAddresses:
     """Looks whenever something changed.
 
     Args:
-        known: the address of the mesh, which clients use too.
+        known: the advertised address of the mesh, which clients use too.
+        listen: the address that the mesh listens on, if the host may be behind a 1:1 NAT.
         first: what was found before.
         named: addresses that the IKE daemon's configuration names, as far as it is known.
     """
@@ -35,8 +36,10 @@ class OwnAddresses:
         *,
         first: tuple[IpAddress, ...],
         named: Callable[[], Collection[IpAddress]] = tuple,
+        listen: IpAddress | None = None,
     ) -> None:
         self._known = known
+        self._listens_on = listen
         self._found = first
         self._named = named
         self._changed = trio.Event()
@@ -45,13 +48,18 @@ class OwnAddresses:
         """The IKE daemon has another configuration."""
         self._changed.set()
 
+    def move_to(self, known: IpAddress) -> None:
+        """The mesh has another address."""
+        self._known = known
+        self._changed.set()
+
     async def follow(
         self,
         tell: Callable[[tuple[IpAddress, ...]], Awaitable[None]],
         *,
         task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
     ) -> None:
-        """Tells what is new until cancelled.
+        """Report the local IKE addresses whenever they change, until cancelled.
 
         Raises:
             KernelError: changes of the host's addresses cannot be followed.
@@ -63,7 +71,14 @@ class OwnAddresses:
                 await self._changed.wait()
                 await trio.sleep(_GATHER_S)
                 self._changed = trio.Event()
-                found = serving_addresses(self._known, await ask_host_addresses(), named=self._named())
+                try:
+                    inside = await trio.to_thread.run_sync(
+                        local_mesh_address, self._listens_on or self._known, self._known
+                    )
+                except KernelError:
+                    self._changed.set()
+                    continue
+                found = serving_addresses(inside, await ask_host_addresses(), named=self._named())
                 if found != self._found:
                     self._found = found
                     await tell(found)

@@ -13,6 +13,7 @@ import trio
 from gossipsa.config import Configuration, load_configuration
 from gossipsa.core.effects import Report
 from gossipsa.core.inputs import AddressesFound, Input, TrustListGiven
+from gossipsa.core.settings import GatewaySettings
 from gossipsa.daemon.appended_file import AppendedFile
 from gossipsa.daemon.configuration_changes import changed_settings
 from gossipsa.daemon.event_log import EventLog, level_number, open_events_file
@@ -60,7 +61,10 @@ class Reloader:
         changes = list(changed_settings(before, self.configuration))
         waiting = list(changed_settings(self.configuration, wanted))
         if "ike.addresses" in changes:
-            await self._tell(AddressesFound(addresses=wanted.gateway.ike_addresses))
+            gateway = wanted.gateway
+            await self._tell(
+                AddressesFound(addresses=gateway.ike_addresses, translated=gateway.translated_ike_addresses)
+            )
         if self._keyring.trust.accepts(shown.trust):
             await self._tell(TrustListGiven(trust_list=encode(shown.trust)))
             changes.append(f"trust list version {shown.trust.version}")
@@ -85,7 +89,7 @@ class Reloader:
         wanted = load_configuration(running.file)
         if running.finds_ike_addresses and wanted.finds_ike_addresses:
             # What is found changes without anybody's doing, and is followed already.
-            gateway = msgspec.structs.replace(wanted.gateway, ike_addresses=running.gateway.ike_addresses)
+            gateway = _with_ike_addresses(wanted.gateway, of=running.gateway)
             wanted = dataclasses.replace(wanted, gateway=gateway)
         shown = wanted.keyring(unix_s=int(time.time()))
         return wanted, shown, open_events_file(wanted.log)
@@ -93,13 +97,20 @@ class Reloader:
     def _taken_up(self, wanted: Configuration) -> Configuration:
         """What the daemon goes by from now on."""
         running = self.configuration
-        gateway = running.gateway
+        gateway, public = running.gateway, running.public_ike_addresses
         if not (running.finds_ike_addresses or wanted.finds_ike_addresses):
-            gateway = msgspec.structs.replace(gateway, ike_addresses=wanted.gateway.ike_addresses)
+            gateway, public = _with_ike_addresses(gateway, of=wanted.gateway), wanted.public_ike_addresses
         return dataclasses.replace(
             running,
             gateway=gateway,
+            public_ike_addresses=public,
             leave_on_stop=wanted.leave_on_stop,
             log=wanted.log,
             metrics_listen=wanted.metrics_listen,
         )
+
+
+def _with_ike_addresses(settings: GatewaySettings, *, of: GatewaySettings) -> GatewaySettings:
+    return msgspec.structs.replace(
+        settings, ike_addresses=of.ike_addresses, translated_ike_addresses=of.translated_ike_addresses
+    )

@@ -29,6 +29,16 @@ class NatCondition(IntFlag):
     """The gateway is configured to send ESP in UDP always, and says that it is behind a NAT."""
 
 
+_ANY_NAT = (
+    NatCondition.GATEWAY_BEHIND_NAT | NatCondition.CLIENT_BEHIND_NAT | NatCondition.ENCAPSULATION_FORCED
+)
+
+
+def is_encapsulated(ike_sa: IkeSa) -> bool:
+    """True if the CHILD_SAs of this IKE_SA send ESP in UDP (RFC 3948)."""
+    return bool(ike_sa.conditions & _ANY_NAT)
+
+
 def nat_detection(ike_sa: IkeSa, *, source: Endpoint, destination: Endpoint) -> tuple[Notify, Notify]:
     """Both payloads of a request to a client: it finds the NATs that it found when it connected."""
     if ike_sa.conditions & (NatCondition.GATEWAY_BEHIND_NAT | NatCondition.ENCAPSULATION_FORCED):

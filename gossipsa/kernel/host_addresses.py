@@ -37,6 +37,7 @@ _FLAGS = struct.Struct("=I")
 _ANSWER_BYTES_MAX = 1 << 16
 _ANSWER_WAIT_S = 5.0
 _RETRY_S = 1.0
+_DISCARD_PORT = 9
 _LOCAL_IPV6 = IPv6Network("fc00::/7")
 
 
@@ -66,8 +67,44 @@ def serving_addresses(
     return (known, *others) if len(others) == 1 else (known,)
 
 
-def read_host_addresses() -> tuple[HostAddress, ...]:
-    """Asks the kernel. Raises KernelError."""
+def local_mesh_address(listen: IpAddress, advertised: IpAddress) -> IpAddress:
+    """The host's address that the advertised one leads to: itself, unless the host is behind a 1:1 NAT.
+
+    The host is behind a NAT if it does not have the advertised address. The local address is then the one
+    that the mesh listens on or, for a wildcard, the source address of the route to the outside.
+
+    Raises:
+        KernelError: the host's addresses cannot be read.
+    """
+    if listen == advertised or is_on_host(advertised):
+        return advertised
+    local = _source_towards(advertised) if listen.is_unspecified else listen
+    if local is None or local.version != advertised.version or local.is_loopback:
+        return advertised
+    return local
+
+
+def is_on_host(address: IpAddress) -> bool:
+    """True if an interface has the address. Raises KernelError.
+
+    A test by bind() would not do: hosts with floating addresses often have ip_nonlocal_bind set.
+    """
+    return address.is_loopback or any(each.address == address for each in read_host_addresses(every=True))
+
+
+def _source_towards(address: IpAddress) -> IpAddress | None:
+    """The source address of the route to `address`; None without a route. Sends nothing."""
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as unsent:
+            unsent.connect((str(address), _DISCARD_PORT))
+            return ip_address(unsent.getsockname()[0].partition("%")[0])
+    except OSError:
+        return None
+
+
+def read_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
+    """Ask the kernel for the host's stable global addresses, or for `every` address. Raises KernelError."""
     found: list[HostAddress] = []
     request = _HEADER.pack(_HEADER.size + _IFADDRMSG.size, _RTM_GETADDR, NLM_F_REQUEST | NLM_F_DUMP, 1, 0)
     try:
@@ -84,7 +121,7 @@ def read_host_addresses() -> tuple[HostAddress, ...]:
                         if refusal is not None:
                             raise refusal.to_error("addresses of the host")
                     if message.type == _RTM_NEWADDR:
-                        found += _lasting_address(answer, message)
+                        found += _address_in(answer, message, every=every)
     except OSError as error:
         raise KernelError(f"addresses of the host: {error}", errno=error.errno or 0) from None
 
@@ -100,8 +137,8 @@ async def ask_host_addresses() -> tuple[HostAddress, ...]:
         await trio.sleep(_RETRY_S)
 
 
-def _lasting_address(answer: bytes, message: NetlinkMessage) -> Iterator[HostAddress]:
-    """Nothing if it is not for others, or not for long."""
+def _address_in(answer: bytes, message: NetlinkMessage, *, every: bool) -> Iterator[HostAddress]:
+    """The address of an RTM_NEWADDR message. Without `every`, only if it is global and stable."""
     _, _, flags, scope, interface = _IFADDRMSG.unpack_from(answer, message.start)
     values = {
         kind: answer[start:end]
@@ -111,5 +148,5 @@ def _lasting_address(answer: bytes, message: NetlinkMessage) -> Iterator[HostAdd
         (flags,) = _FLAGS.unpack(values[_IFA_FLAGS])
     # On a point-to-point link IFA_ADDRESS is the other end's.
     packed = values.get(_IFA_LOCAL, values.get(_IFA_ADDRESS))
-    if packed is not None and scope == _SCOPE_UNIVERSE and not flags & _PASSING_FLAGS:
+    if packed is not None and (every or (scope == _SCOPE_UNIVERSE and not flags & _PASSING_FLAGS)):
         yield HostAddress(interface, ip_address(packed))

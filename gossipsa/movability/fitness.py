@@ -162,10 +162,12 @@ class Fitness(Part):
                 f"no IPv{ike_sa.remote.address.version} address of the IKE daemon is known here: "
                 "name it in `[ike] addresses`"
             )
-        if own != ike_sa.local.address and any(
+        if not self._told_addresses.is_unmoved(record, own) and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         ):
             return Obstacle.TRANSPORT_MODE.because("what it encrypts is bound to the address of its gateway")
+        if reason := self._told_addresses.nat_obstacle(record, own):
+            return reason
         local = local_endpoint(ike_sa.remote, own, ike_port=self._ike_port)
         return with_endpoints(record.state, local=local, remote=ike_sa.remote)
 

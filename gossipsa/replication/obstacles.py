@@ -25,6 +25,7 @@ class Obstacle(StrEnum):
     NO_INTERFACE = "no-interface"
     IN_USE = "in-use"
     OLDER_RELEASE = "older-release"
+    NOT_ENCAPSULATED = "not-encapsulated"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -76,5 +77,6 @@ _SUMMARIES = {
     Obstacle.NO_INTERFACE: "whose if_id or mark belongs to no interface of other gateways",
     Obstacle.IN_USE: "whose addresses another connection has there",
     Obstacle.OLDER_RELEASE: "that other gateways are too old to serve",
+    Obstacle.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
     Obstacle.OTHER: "for other reasons",
 }

@@ -16,10 +16,11 @@ from itertools import islice
 
 import msgspec
 
+from gossipsa.calls.redirect import with_endpoints
 from gossipsa.core.effects import AdoptClients, RemoveClient, RouteClient
 from gossipsa.core.inputs import ClientsAdopted
 from gossipsa.core.outbox import StateMessage
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.message_ids.used import UsedMessageIds
 from gossipsa.replication.messages import (
@@ -316,7 +317,7 @@ class Adoption(Part):
         assert recall is not None
         taken = []
         for _ in range(min(LOOKED_AT_AT_ONCE, len(self._returned))):
-            record = self._returned.popleft()
+            record = self._with_local_address(self._returned.popleft())
             if record.client in self._recalled or self._is_owned(record):
                 continue
             if self._is_accounted_for(record.client):
@@ -341,6 +342,15 @@ class Adoption(Part):
         # One question for all: the IKE daemon asks its clients who they are if nobody names them.
         clients, self._unasked, self._has_asked = tuple(self._unasked), [], True
         self._outbox.do(AdoptClients(clients=clients))
+
+    def _with_local_address(self, record: ClientRecord) -> ClientRecord:
+        """A gateway that took a client from us knows only our public address. Our SAs have the local one."""
+        ike_sa = record.state.ike_sa
+        address = self._told_addresses.as_local(ike_sa.local.address)
+        if address == ike_sa.local.address:
+            return record
+        state = with_endpoints(record.state, local=Endpoint(address, ike_sa.local.port), remote=ike_sa.remote)
+        return msgspec.structs.replace(record, state=state)
 
     def _own(self, record: ClientRecord, now_ns: int) -> None:
         record = self._as_known_meanwhile(record)

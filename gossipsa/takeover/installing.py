@@ -42,6 +42,8 @@ class Installs(Part):
         try:
             if own is None:
                 raise CallerError("no IKE address of the client's family here")
+            if reason := self._told_addresses.nat_obstacle(record, own):
+                raise CallerError(reason)
             if not self._numbers.suffice(attempt, record):
                 raise CallerError("it was rekeyed since its numbers were chosen")
             local = local_endpoint(remote, own, ike_port=self._ike_port)
@@ -54,7 +56,7 @@ class Installs(Part):
                 entropy=self._entropy,
                 message_ids=message_ids_for(record, is_living=attempt.consented),
                 further_addresses=self._told_addresses.besides(own, record),
-                is_at_local=record.state.ike_sa.local.address == own,
+                is_at_local=self._told_addresses.is_unmoved(record, own),
                 earlier=attempt.redirect,
                 paths=self._told_addresses.paths_from(own),
                 is_old=record.is_brought,
