@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from gossipsa.address_means.settings import KINDS, MeansSettings
+from gossipsa.address_means.settings import KINDS, MeansSettings, take_linked
 from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.settings import (
     SEEDS_MAX,
@@ -157,7 +157,8 @@ def load_configuration(file: Path) -> Configuration:
         raise ConfigurationError(f"{file}: addresses: the in-memory kernel has none that could move")
     address_means = addresses.take_settings(
         MeansSettings(),
-        exclude=frozenset({"by", "command"}),
+        exclude=frozenset({"by", "command", "linked"}),
+        linked=take_linked(addresses, service_addresses),
         by=addresses.take_choice("by", KINDS, "lan"),
         command=_take_texts(addresses, "command"),
     )
