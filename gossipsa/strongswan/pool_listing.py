@@ -99,8 +99,16 @@ def _swanctl_pools(configuration: CharonConfiguration, loaded: Mapping[str, Pool
         file = configuration.swanctl.origins.get(("pools", name, "addrs"))
         pool = _pool(name, Source.SWANCTL, attributes.pop("addrs", ""), file)
         if loaded is not None:
-            pool = replace(pool, base=loaded[name].base, size=loaded[name].size)
+            pool = replace(pool, base=_first_lease(loaded[name], pool.addresses), size=loaded[name].size)
         yield replace(pool, attributes=attributes)
+
+
+def _first_lease(listed: Pool, addresses: str) -> str:
+    """For a network, strongSwan 5 lists the network address as the base, but never leases it."""
+    bounds, whole = listed.bounds, listed.size + 2
+    if bounds is None or "-" in addresses or listed.size < 2 or whole.bit_count() != 1:
+        return listed.base
+    return str(bounds[0] + (int(bounds[0]) % whole == 0))
 
 
 def _inline_pools(configuration: CharonConfiguration) -> Iterator[Pool]:

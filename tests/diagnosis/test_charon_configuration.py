@@ -134,7 +134,7 @@ def test_references_of_swanctl_conf_are_followed(tmp_path: Path) -> None:
     assert [connections[name].children["net"].updown for name in ("one", "two")] == ["/bin/true", ""]
     assert "do not keep" not in repr(charon)
     from_files = {pool.name: str(pool) for pool in list_pools(read_charon_configuration())}
-    assert from_files.items() >= {name: str(pool) for name, pool in charon.pools.items()}.items()
+    assert from_files.items() >= {pool.name: str(pool) for pool in charon.all_pools}.items()
 
 
 def test_charon_systemd_reads_its_own_section_first(tmp_path: Path) -> None:
