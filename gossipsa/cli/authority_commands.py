@@ -73,6 +73,12 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
 
     init = add_with_key("init", _init, "Make the authority of a new mesh: its key, and the first trust list.")
     init.add_argument("--mesh", required=True, metavar="LABEL", help="two meshes with two labels never merge")
+    init.add_argument(
+        "--current-protocol-only",
+        action="store_true",
+        help="refuse gateways of the first release and its weaker handshake, as after `end-upgrade`; "
+        "recommended for every new mesh",
+    )
     add_issue(add_with_key("issue", issue_identity, "Sign the identity of a gateway, and print it."))
     add_admit(
         add_with_key(
@@ -107,7 +113,8 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
         add_with_key(
             "end-upgrade",
             _end_upgrade,
-            "Have the mesh refuse gateways of the first release. From then on none can go back to it.",
+            "Refuse gateways of the first release and its weaker handshake. No gateway can then be "
+            "downgraded to that release.",
         )
     )
     add_json(add("show", _show, "Print what the trust list says."))
@@ -123,6 +130,8 @@ def _init(options: argparse.Namespace) -> None:
     seed = os.urandom(SIGNING_KEY_BYTES)
     authority = SigningKey.from_seed(seed)
     trust = first_trust_list(options.mesh, authority)
+    if options.current_protocol_only:
+        trust = end_level(trust, authority, OLDEST_LEVEL)
     make_key(options.key, seed, options.passphrase_file, no_passphrase=options.no_passphrase)
     _write_trust(options.trust, trust, new_key=options.key)
     begin_issued(options.trust)
@@ -231,7 +240,7 @@ def _rotate(options: argparse.Namespace) -> None:
 def _end_upgrade(options: argparse.Namespace) -> None:
     trust = read_trust_list(options.trust)
     if trust.has_ended(OLDEST_LEVEL):
-        raise ConfigurationError(f"{options.trust}: the upgrade from the first release is ended already")
+        raise ConfigurationError(f"{options.trust}: the mesh already refuses gateways of the first release")
     _put_out(options, end_level(trust, open_key(options), OLDEST_LEVEL))
 
 
