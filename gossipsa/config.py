@@ -245,7 +245,7 @@ def _pair_addresses(
     inside = advertised
     with suppress(KernelError):
         inside = host_addresses.local_mesh_address(listen, advertised)
-        local = local or host_addresses.serving_addresses(inside, host_addresses.read_host_addresses())
+        local = local or host_addresses.serving_addresses(advertised, host_addresses.read_host_addresses())
     local = tuple(inside if each == advertised else each for each in local or (inside,))
     return IkeAddresses.of(local, (*public, advertised) if inside in local else public)
 

@@ -67,7 +67,7 @@ def texts(addresses):
         ("0.0.0.0", SECONDARY, "", [SECONDARY], [SECONDARY]),
     ],
 )
-def test_defaults_inside(tmp_path, listen, advertise, ike, local, public):
+def test_defaults_inside(tmp_path, *, listen, advertise, ike, local, public):
     gateway = load(tmp_path, listen, advertise, ike).gateway
     assert (texts(gateway.local_ike_addresses), texts(gateway.ike_addresses)) == (local, public)
 
@@ -77,12 +77,13 @@ def test_defaults_inside(tmp_path, listen, advertise, ike, local, public):
 def test_changes_of_the_host_are_followed_inside(tmp_path):
     configuration = load(tmp_path, "0.0.0.0", PUBLIC)
     private, public, v6 = map(ip_address, (PRIVATE, PUBLIC, V6))
+    charon = SimpleNamespace(local_addresses=lambda: (v6,))
 
     async def main():
         tell, told = trio.open_memory_channel(9)
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                await AddressWatch(configuration, SimpleNamespace(), tell=tell.send).start(nursery)
+                await AddressWatch(configuration, charon, tell=tell.send).start(nursery)
                 ip(f"address add {V6}/64 dev eth0 nodad")
                 assert await told.receive() == AddressesFound(addresses=(public, v6), translated=(private,))
                 ip(f"address add {PUBLIC}/32 dev eth0")

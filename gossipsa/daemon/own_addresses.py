@@ -9,6 +9,7 @@ import trio
 
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
+from gossipsa.ike_addresses import replace_by_family
 from gossipsa.kernel.host_addresses import ask_host_addresses, local_mesh_address, serving_addresses
 from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.kernel.xfrm.request_socket import NetlinkSocket
@@ -78,7 +79,8 @@ class OwnAddresses:
                 except KernelError:
                     self._changed.set()
                     continue
-                found = serving_addresses(inside, await ask_host_addresses(), named=self._named())
+                found = serving_addresses(self._known, await ask_host_addresses(), named=self._named())
+                found = replace_by_family(found, (inside,))
                 if found != self._found:
                     self._found = found
                     await tell(found)
