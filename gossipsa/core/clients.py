@@ -349,6 +349,9 @@ class Clients:
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 self._removals.removed(client, counters)
                 self._coordinator.removed(client, epoch, counters, now_ns=now_ns)
+            case inputs.RouteInherited(client=client, generation=generation):
+                if (ours := self._cases.ours(client)) is not None:
+                    self._connections.route_generations.raise_to(ours, generation)
             case inputs.ClientRestored(client=client):
                 self._outbox.report("client-restored", client=client)
                 self._has_from_record(client, now_ns)

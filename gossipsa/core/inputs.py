@@ -103,6 +103,13 @@ class ClientRestored(Input, frozen=True):
     epoch: Epoch
 
 
+class RouteInherited(Input, frozen=True):
+    """An earlier instance left a route for a client with a higher generation than the client's record has."""
+
+    client: ClientId
+    generation: int
+
+
 class ClientFailed(Input, frozen=True):
     """An effect for this client failed. The driver has undone what it had begun."""
 

@@ -17,7 +17,7 @@ from itertools import islice
 import msgspec
 
 from gossipsa.calls.redirect import with_endpoints
-from gossipsa.core.effects import AdoptClients, RemoveClient, RouteClient
+from gossipsa.core.effects import AdoptClients, RemoveClient
 from gossipsa.core.inputs import ClientsAdopted
 from gossipsa.core.outbox import StateMessage
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
@@ -53,6 +53,7 @@ from gossipsa.takeover.messages import (
 from gossipsa.takeover.numbers import PacedRekeys
 from gossipsa.takeover.own_clients import OwnClients
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.route_generations import route_of
 from gossipsa.takeover.states import INSTALLED
 from gossipsa.wire.keyring import Keyring
 
@@ -370,7 +371,7 @@ class Adoption(Part):
                 spis=ike_sa.spis, message_id=ike_sa.message_id_responder
             )
         self._outbox.report("client-adopted", client=record.client)
-        self._outbox.do(RouteClient(client=record.client, state=record.state, present=True))
+        self._outbox.do(route_of(case.record))
         if record.epoch.counter:
             self._used_message_ids.recover(case, now_ns=now_ns)
         else:

@@ -125,6 +125,7 @@ class Installs(Part):
                 epoch=attempt.epoch,
                 state=state,
                 message_id_initiator=message_id,
+                route_offset=taken.route_offset,
                 stays_blocked=bool(case.installed.unusable),
             )
         )
