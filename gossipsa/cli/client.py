@@ -50,8 +50,10 @@ def _client(options: argparse.Namespace) -> None:
         return
     import logging  # noqa: PLC0415
 
+    from gossipsa.architecture import require_supported  # noqa: PLC0415
     from gossipsa.client.helper import run_client  # noqa: PLC0415
 
+    require_supported()
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format="%(message)s")
     run_client(settings)
 

@@ -18,6 +18,7 @@ from importlib import import_module
 import msgspec
 import trio
 
+from gossipsa.architecture import require_supported
 from gossipsa.config import Configuration
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.collector import freeze_survivors
@@ -56,6 +57,7 @@ def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
         AddressAbsentError: the host does not have the address to listen on, or not yet.
         KernelError: the kernel cannot be worked on.
     """
+    require_supported()
     # Whoever reloads what has only just read its configuration, or is about to end, misses nothing.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     # With a watchdog: a daemon that hangs says where, as SIGABRT ends it. The kernel gives that to the loop's
@@ -226,18 +228,23 @@ def open_ike_daemon(
     """
     if configuration.charon is None:
         return DirectInstall(kernel)
+    from gossipsa.ha_guard.protection import inspect_protection  # noqa: PLC0415
     from gossipsa.strongswan.adapter import Charon  # noqa: PLC0415
 
     ha_socket = inherited.get(HA_SOCKET_NAME)
     if ha_socket is None:
         logger.warning(
-            "no supervisor holds the HA socket: while gossipsa is down, any local process may take %s "
-            "and read keys; docs/installation.md has the units",
+            "no supervisor holds the HA socket %s: messages that charon sends while gossipsa is down are "
+            "lost. Use the units in docs/installation.md",
             configuration.charon.ha_local,
         )
+    for problem in inspect_protection(
+        configuration.charon.ha_local, configuration.charon.ha_remote
+    ).problems():
+        logger.warning("%s", problem)
     try:
         if ha_socket is not None:
-            # systemd binds; connecting keeps everybody but charon out.
+            # systemd only binds. A connected socket accepts datagrams from charon's address alone.
             remote = configuration.charon.ha_remote
             ha_socket.connect((str(remote.address), remote.port))
         return Charon.open(configuration.charon, inherited=ha_socket)

@@ -91,6 +91,7 @@ class Charon:
             **self._follower.counters,
             **neglected,
             "ha_refused": self._socket.refused_count,
+            "ha_foreign": self._socket.foreign_count,
             "ha_overflow": self._socket.overflow_count,
         }
 
@@ -135,6 +136,8 @@ class Charon:
         """
         try:
             session = self._follower.session
+            if refusal := self._follower.peer.refusal():
+                raise CharonRefusedError(Obstacle.OTHER.because(refusal))
             connections = session.connections
             if connections is None:
                 connections = await self._follower.look_at_configuration(session)

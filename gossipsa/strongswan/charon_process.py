@@ -48,6 +48,12 @@ def process_behind(connection: trio.socket.SocketType, *, proc: Path = Path("/pr
     return CharonProcess(pid=pid, start_ticks=int(fields[_START_TIME_FIELD]))
 
 
+def user_behind(connection: trio.socket.SocketType) -> int:
+    """Return the uid that the process at the other end had when it opened its listening socket."""
+    _, uid, _ = _UCRED.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
+    return int(uid)
+
+
 def cpu_ticks(process: CharonProcess, *, proc: Path = Path("/proc")) -> int:
     """Return how much processor time a process has used, in clock ticks; 0 if it is gone."""
     fields = _status(proc / str(process.pid))

@@ -25,7 +25,7 @@ from gossipsa.daemon.ike_daemon import (
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, Uncarried
-from gossipsa.strongswan.charon_process import CharonProcess, process_behind
+from gossipsa.strongswan.charon_process import CharonProcess, process_behind, user_behind
 from gossipsa.strongswan.client_table import ClientTable, Neglected
 from gossipsa.strongswan.configuration_file import read_settings
 from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
@@ -38,6 +38,7 @@ from gossipsa.strongswan.ha_attributes import (
     wire_formats_of_release,
 )
 from gossipsa.strongswan.ha_codec import HaDecodeError, HaMessage, decode, encode_in_each, format_of
+from gossipsa.strongswan.ha_peer import HaPeer
 from gossipsa.strongswan.ha_sender import HaSender
 from gossipsa.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
 from gossipsa.strongswan.import_plan import resync_message
@@ -129,6 +130,7 @@ class CharonFollower:
     Attributes:
         table: the clients.
         outbox: events on their way out.
+        peer: tells whether the other end of the HA link is charon.
         sender: HA messages on their way to charon.
         changing: held by whoever changes what charon has; one at a time, since they would disturb each other.
         segment_count: HA segments that charon has.
@@ -141,7 +143,8 @@ class CharonFollower:
         self.table = table
         self.outbox = EventOutbox()
         queue = ReceiveQueue(local=settings.ha_remote, remote=settings.ha_local)
-        self.sender = HaSender(ha_socket, queue, timeout_ns=settings.command_timeout_ns)
+        self.peer = HaPeer(ha_local=settings.ha_local, ha_remote=settings.ha_remote)
+        self.sender = HaSender(ha_socket, queue, timeout_ns=settings.command_timeout_ns, peer=self.peer)
         self.changing = trio.Lock()
         self.segment_count = settings.segment_count
         self.counters: Counter[str] = Counter()
@@ -244,6 +247,10 @@ class CharonFollower:
         if session is None:
             return 0
         batch = self._socket.receive_batch()
+        if batch and (refusal := self.peer.refusal()):
+            self.counters["ha_untrusted"] += len(batch)
+            self._complain(f"HA messages are discarded: {refusal}", times=len(batch))
+            return len(batch)
         for data in batch:
             try:
                 wire_format = format_of(data, session.readable_formats)
@@ -426,6 +433,9 @@ class CharonFollower:
         is_first = self._last_life is None
         resumed = await listing.ike_sa_count() > 0 if is_first else life == self._last_life
         algorithms = await listing.algorithms()
+        self.peer.expect(uid=user_behind(events.socket), plugins=await listing.plugins())
+        if refusal := self.peer.refusal():
+            logger.warning("the HA link is not used, so no client can fail over: %s", refusal)
         self.sender.is_heard = True
         while resumed and self._owed:
             owed = tuple(self._owed)

@@ -9,6 +9,7 @@ from enum import Enum, unique
 import trio
 
 from gossipsa.strongswan.errors import CharonUnavailableError
+from gossipsa.strongswan.ha_peer import HaPeer
 from gossipsa.strongswan.ha_socket import HaSocket
 from gossipsa.strongswan.receive_queue import QueueState, ReceiveQueue
 
@@ -37,7 +38,10 @@ class HaSender:
         is_heard: to be set to False when charon no longer reads; whoever waits for it gives up then.
     """
 
-    def __init__(self, ha_socket: HaSocket, queue: ReceiveQueue, *, timeout_ns: int) -> None:
+    def __init__(
+        self, ha_socket: HaSocket, queue: ReceiveQueue, *, timeout_ns: int, peer: HaPeer | None = None
+    ) -> None:
+        self._peer = peer
         self._socket = ha_socket
         self._queue = queue
         self._timeout_s = timeout_ns / 1e9
@@ -78,8 +82,10 @@ class HaSender:
         """Send a few datagrams without a pause between them.
 
         Raises:
-            CharonUnavailableError: charon is not there.
+            CharonUnavailableError: charon is not there, or another process has its port.
         """
+        if self._peer is not None and (refusal := self._peer.refusal_to_send()):
+            raise CharonUnavailableError(refusal)
         try:
             sent = self._socket.send(*datagrams)
         except OSError as error:

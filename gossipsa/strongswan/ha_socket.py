@@ -1,8 +1,8 @@
 """The UDP socket towards charon's HA plugin, which carries keys in the clear over loopback.
 
-Both ends are bound and connected, so that neither takes datagrams from anyone else. A supervisor may hand
-the socket down: then nobody else can take the port while gossipsa is not running, and what charon sends
-meanwhile waits in the socket.
+Both ends are bound and connected, so each accepts datagrams only from the other's address. A supervisor may
+pass the socket in; charon's messages then wait in it while gossipsa is not running. `gossipsa.ha_guard` and
+`ha_peer` keep other users from either address.
 """
 
 from __future__ import annotations
@@ -24,12 +24,19 @@ _SO_RXQ_OVFL = 40
 _OVERFLOW = struct.Struct("=I")
 
 
+def make_exclusive(bound: socket.socket) -> None:
+    """Prevent further binds to a socket's address. systemd sets SO_REUSEADDR, which allows them for UDP."""
+    for option in (socket.SO_REUSEADDR, socket.SO_REUSEPORT):
+        bound.setsockopt(socket.SOL_SOCKET, option, 0)
+
+
 class HaSocket:
     """A bound and connected UDP socket.
 
     Attributes:
         refused_count: datagrams that charon was not there to receive.
         overflow_count: datagrams that charon sent and our receive buffer had no room for.
+        foreign_count: datagrams from other addresses, queued before the socket was connected, and discarded.
     """
 
     def __init__(self, connected: socket.socket, *, receive_buffer_bytes: int) -> None:
@@ -38,6 +45,9 @@ class HaSocket:
         self._socket.setblocking(False)
         self.refused_count = 0
         self.overflow_count = 0
+        self.foreign_count = 0
+        self._peer = connected.getpeername()
+        make_exclusive(connected)
         self._enlarge_receive_buffer(receive_buffer_bytes)
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_RXQ_OVFL, 1)
 
@@ -65,7 +75,7 @@ class HaSocket:
         batch: list[bytes] = []
         while len(batch) < BATCH_DATAGRAMS_MAX:
             try:
-                data, ancillary, _, _ = self._socket.recvmsg(
+                data, ancillary, _, source = self._socket.recvmsg(
                     DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_OVERFLOW.size)
                 )
             except BlockingIOError:
@@ -77,7 +87,10 @@ class HaSocket:
             for level, kind, value in ancillary:
                 if level == socket.SOL_SOCKET and kind == _SO_RXQ_OVFL:
                     (self.overflow_count,) = _OVERFLOW.unpack(value)
-            batch.append(data)
+            if source == self._peer:
+                batch.append(data)
+            else:
+                self.foreign_count += 1
         return batch
 
     def send(self, *datagrams: bytes) -> bool:

@@ -65,6 +65,11 @@ class CharonListing:
         stats = subsections(await self._commands.request("stats"))
         return text(stats.get("uptime", {}), "since")
 
+    async def plugins(self) -> tuple[str, ...]:
+        """Return the names of the plugins that charon has loaded."""
+        plugins = (await self._commands.request("stats")).get("plugins")
+        return tuple(plugins) if isinstance(plugins, list | tuple) else ()
+
     async def is_short(self) -> bool:
         """Tell whether there are so few IKE_SAs that listing all is cheap."""
         return await self.ike_sa_count() <= self._listing_sas_max

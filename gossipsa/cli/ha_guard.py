@@ -1,0 +1,95 @@
+"""`gossipsa ha-guard`: protects the HA link. The units and the package's scripts run most actions."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from gossipsa.architecture import require_supported
+from gossipsa.cli.asking import add_config
+from gossipsa.errors import GossipsaError
+from gossipsa.ha_guard.attachment import attach, detach
+from gossipsa.ha_guard.protection import inspect_protection
+from gossipsa.strongswan.settings import HA_PORT
+
+# The guard delays the boot, so each action imports what it needs.
+# ruff: noqa: PLC0415
+
+
+def add_ha_guard(parser: argparse.ArgumentParser) -> None:
+    """Add the actions of the command."""
+    actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION")
+    added = {}
+    for name, action, text in (
+        ("status", _status, "Check the guard and the HA port. Exit with 1 unless both are in order."),
+        ("attach", _attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
+        ("detach", _detach, "Remove the guard. Local users can then read keys that charon sends."),
+        ("hold", _hold, "Make the socket that systemd passes exclusive; for gossipsa-hold.service."),
+        ("disable-charon", _disable, "Before uninstalling: disable the charon settings that `init` wrote."),
+        ("restore-charon", _restore, "After reinstalling: undo `disable-charon`."),
+    ):
+        added[name] = actions.add_parser(name, help=text, description=text, allow_abbrev=False)
+        added[name].set_defaults(command=action)
+    add_config(added["status"])
+    added["attach"].add_argument(
+        "--user",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="also allow this user; root and the User= of charon's systemd unit are always allowed",
+    )
+
+
+def _status(options: argparse.Namespace) -> None:
+    from gossipsa.config import load_configuration
+
+    charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
+    protection = inspect_protection(charon.ha_local, charon.ha_remote) if charon else inspect_protection()
+    if problems := protection.problems():
+        raise GossipsaError("\ngossipsa: ".join(problems))
+    print(f"the guard is attached, and no other user has a socket on the HA link (UDP port {HA_PORT})")
+
+
+def _attach(options: argparse.Namespace) -> None:
+    from gossipsa.cli.advice import advise
+    from gossipsa.ha_guard.charon_users import trusted_uids
+
+    require_supported()
+    uids = sorted(trusted_uids(options.user))
+    attach(HA_PORT, uids)
+    print(f"UDP port {HA_PORT} is reserved for uid {', '.join(map(str, uids))}")
+    for problem in inspect_protection().problems():
+        advise(f"warning: {problem}")
+
+
+def _detach(_: argparse.Namespace) -> None:
+    detach()
+    print(f"UDP port {HA_PORT} is no longer guarded")
+
+
+def _hold(_: argparse.Namespace) -> None:
+    from gossipsa.daemon.supervisor import HA_SOCKET_NAME, inherited_sockets
+    from gossipsa.strongswan.ha_socket import make_exclusive
+
+    inherited = inherited_sockets(os.environ, pid=os.getpid()).get(HA_SOCKET_NAME)
+    if inherited is None:
+        raise GossipsaError("no HA socket was passed. Run `systemctl start gossipsa.socket` instead")
+    with inherited:
+        make_exclusive(inherited)
+
+
+def _disable(_: argparse.Namespace) -> None:
+    from gossipsa.ha_guard.removal import disable_charon_settings
+
+    if file := disable_charon_settings():
+        print(
+            f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
+            "next restarted. Move any pools in charon.plugins.ha.pools elsewhere before then"
+        )
+
+
+def _restore(_: argparse.Namespace) -> None:
+    from gossipsa.ha_guard.removal import restore_charon_settings
+
+    if file := restore_charon_settings():
+        print(f"{file} was restored. charon reads it when it is next restarted")

@@ -1,0 +1,68 @@
+"""Stops charon from sending keys once gossipsa is uninstalled, and undoes that when it is installed again.
+
+The attached guard covers the running charon until the next reboot. After that nothing guards the port, so
+charon's settings must no longer point to it.
+"""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from pathlib import Path
+
+from gossipsa.errors import GossipsaError
+from gossipsa.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.strongswan.configuration_file import find_file
+
+_REMOTE = "charon.plugins.ha.remote"
+_DAEMONS = ("charon", "charon-systemd")
+
+
+def disable_charon_settings() -> Path | None:
+    """Rename the file that `init` wrote so that charon skips it. Return its new name, if there was one.
+
+    Raises:
+        GossipsaError: another file also points charon to the port. Nothing was changed.
+    """
+    enabled, disabled = _files()
+    was_enabled = enabled.exists()
+    if was_enabled:
+        _rename(enabled, disabled)
+    for daemon in _DAEMONS:
+        configuration = read_charon_configuration(daemon=daemon)
+        remote = configuration.settings.get(_REMOTE, "")
+        if _is_loopback(remote):
+            if was_enabled:
+                _rename(disabled, enabled)
+            raise GossipsaError(
+                f"{configuration.origins[_REMOTE]} sets {_REMOTE} = {remote}. Without gossipsa, any local "
+                "user could receive clients' keys there. Delete that setting, then try again"
+            )
+    return disabled if was_enabled else None
+
+
+def restore_charon_settings() -> Path | None:
+    """Undo `disable_charon_settings`, unless a new file exists. Return the restored file, if any."""
+    enabled, disabled = _files()
+    if enabled.exists() or not disabled.exists():
+        return None
+    _rename(disabled, enabled)
+    return enabled
+
+
+def _files() -> tuple[Path, Path]:
+    enabled = find_file().parent / "strongswan.d" / "gossipsa.conf"
+    return enabled, enabled.with_name("gossipsa.conf.disabled")
+
+
+def _rename(old: Path, new: Path) -> None:
+    try:
+        old.replace(new)
+    except OSError as error:
+        raise GossipsaError(f"cannot rename {old} to {new}: {error.strerror}. Run this as root") from None
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
