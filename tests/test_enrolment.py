@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli import init, join, services
+from gossipsa.cli import join, services
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.config import load_configuration
 from gossipsa.key_files import read_identity
@@ -63,7 +63,7 @@ class Operator:
 
 @pytest.fixture
 def operator(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Operator:
-    monkeypatch.setattr(init, "STRONGSWAN_CONF", tmp_path / "strongswan.conf")
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
     made = Operator(tmp_path, capsys)
     assert made.type("authority", "init", *made.authority, "--mesh", "m", "--no-passphrase") == 0
     return made
@@ -86,13 +86,13 @@ def test_two_texts_make_a_member(operator: Operator) -> None:
         assert stat.S_IMODE(configuration.private_key_file.stat().st_mode) == 0o600
 
 
-def test_nothing_is_overwritten(operator: Operator) -> None:
+def test_repeated_run_changes_nothing(operator: Operator) -> None:
     request = operator.init("a", "--listen", "192.0.2.1")
     config = operator.config("a")
     config.write_text(config.read_text() + "# mine\n")
     before = config.read_bytes(), config.with_name("private.key").read_bytes()
-    assert operator.init("a", "--listen", "192.0.2.9") == request
-    assert "stays as it is" in operator.said
+    assert operator.init("a", "--listen", "192.0.2.1") == request
+    assert "no change needed" in operator.said
     assert (config.read_bytes(), config.with_name("private.key").read_bytes()) == before
 
 
@@ -181,8 +181,9 @@ def test_init_finds_charon_its_connections_and_pools(operator: Operator, tmp_pat
     with running_charon(directory, CONNECTIONS, has_ha=False) as vici:
         config = operator.config("a")
         assert operator.type("init", "--config", config, "--name", "a", "--vici", vici) == 0, operator.said
-    assert "connections: roadwarriors; pools: clients (254 addresses from 10.99.1.0)" in operator.said
-    assert "without its plugin `ha`" in operator.said
+    assert "connections: roadwarriors" in operator.said
+    assert "pools: clients (10.99.1.1-10.99.1.254, swanctl.conf)" in operator.said
+    assert "without its ha plugin" in operator.said
     charon = load_configuration(config).charon
     assert charon is not None
     assert (charon.vici_path, charon.segment_count) == (vici, 16)

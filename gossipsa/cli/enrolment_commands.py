@@ -5,9 +5,7 @@ from __future__ import annotations
 from gossipsa.cli.command import Command
 
 ENROLMENT_COMMANDS = (
-    Command(
-        "init", "init:add_init", "Look at this host, write a configuration, and ask for a place in a mesh."
-    ),
+    Command("init", "init:add_init", "Configure this gateway, and print its request to join a mesh."),
     Command("join", "join:add_join", "Join a mesh with the token that its authority printed."),
     Command("renew", "renew:add_renew", "Hand renewed identities to the running daemon, and so to the mesh."),
     Command("doctor", "doctor:add_doctor", "Say what is wrong here and in the mesh, with cause and remedy."),

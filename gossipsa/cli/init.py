@@ -1,40 +1,54 @@
-"""`gossipsa init`: looks at the host, and writes what a gateway needs to ask for its place in a mesh."""
+"""`gossipsa init`: surveys the host, shows and applies a plan, and prints the request to join a mesh."""
 
 from __future__ import annotations
 
 import argparse
 import os
+import shlex
 import socket
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
+from typing import NamedTuple, TypeVar
 
+from gossipsa.address_means.settings import KINDS
 from gossipsa.cli.advice import advise
 from gossipsa.cli.asking import CONFIG_FILE, add_config
-from gossipsa.cli.new_configuration import CHARON_SETTINGS, configuration_text
-from gossipsa.config import MESH_PORT, load_configuration, private_key_file_of
+from gossipsa.cli.plan_view import advise_file, advise_steps, advise_survey, advise_warnings, dry_run_text
+from gossipsa.config import MESH_PORT, Configuration, load_configuration
 from gossipsa.config_table import parse_endpoint
-from gossipsa.diagnosis.charon_facts import VICI_PATHS, CharonFacts, find_charon
-from gossipsa.diagnosis.interfaces import InterfaceAddress, read_interface_addresses
+from gossipsa.diagnosis.charon_facts import CharonFacts
+from gossipsa.diagnosis.interfaces import InterfaceAddress
 from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import Endpoint
-from gossipsa.key_files import read_gateway_keys, write_gateway_key, write_new_file
-from gossipsa.strongswan.configuration_file import find_file, includes, read_settings
-from gossipsa.strongswan.errors import CharonUnavailableError
+from gossipsa.host_setup.charon_plan import own_file
+from gossipsa.host_setup.options import SetupOptions
+from gossipsa.host_setup.plan import FilePlan, Plan, can_write, read_if_present
+from gossipsa.host_setup.planner import make_plan
+from gossipsa.host_setup.pool_plan import parse_pool
+from gossipsa.host_setup.survey import survey_host
+from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.key_files import read_gateway_keys, read_identity, read_text, take_text, write_gateway_key
+from gossipsa.strongswan.configuration_file import find_file
 from gossipsa.wire.codec import encode
-from gossipsa.wire.enrolment import GatewayRequest
+from gossipsa.wire.enrolment import GatewayRequest, decode_gateway_request
 from gossipsa.wire.gateway_keys import SEED_BYTES
 from gossipsa.wire.identity import is_printable, make_request
 from gossipsa.wire.text_form import TextKind, to_text
 
+Parsed = TypeVar("Parsed")
+
 STRONGSWAN_CONF = find_file()
-CHARON_FILE = STRONGSWAN_CONF.parent / "strongswan.d" / "gossipsa.conf"
+CHARON_FILE = own_file(STRONGSWAN_CONF)
 _NAME_MAX = 64
+_REQUEST_FILE = "init-request"
+"""Beside the private key. A repeated run takes the name, site and zone from it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostFound:
-    """What there is to go by."""
+    """A summary of a host, kept for programs that import it. `Survey` replaces it."""
 
     addresses: tuple[InterfaceAddress, ...]
     charon: CharonFacts | None
@@ -43,167 +57,224 @@ class HostFound:
     """Of strongswan.conf."""
 
 
+class _Labels(NamedTuple):
+    """What a gateway asks the authority to put into its mesh identity."""
+
+    name: str
+    site: str = ""
+    zone: str = ""
+
+
 def add_init(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    """Add the arguments of the command."""
     add_config(parser)
-    parser.add_argument("--name", help="of this gateway, unique in the mesh; default: the host's")
-    parser.add_argument("--site", default="", help="where it is: copies go to other sites first")
-    parser.add_argument("--zone", default="", help="what fails together")
+    parser.add_argument("--name", help="this gateway's name, unique in the mesh; default: the host name")
+    parser.add_argument("--site", help="this gateway's location; replicas at other sites are preferred")
+    parser.add_argument("--zone", help="this gateway's failure domain, such as a rack")
     parser.add_argument(
         "--listen",
         metavar="ADDRESS[:PORT]",
-        help=f"where other gateways reach this one; default: what is found, and port {MESH_PORT}",
+        help=f"the local address of the mesh port; default: an address of this host, and port {MESH_PORT}",
     )
     parser.add_argument(
         "--advertise",
         metavar="ADDRESS[:PORT]",
-        help="where they reach it if that is another address: behind a static NAT",
+        help="the address at which other gateways reach this one, if it differs, as behind a 1:1 NAT",
     )
-    parser.add_argument("--vici", type=Path, metavar="SOCKET", help="charon's, if it is not found")
+    for option, metavar, purpose in (
+        ("--pool", "NAME=NETWORK", "a pool of virtual IPs whose leases are kept when clients fail over"),
+        ("--service-address", "ADDRESS", "a floating IP for clients, which this gateway normally holds"),
+        ("--standby-for", "NETWORK_OR_ADDRESS", "service addresses that this gateway can take over"),
+        (
+            "--linked-address",
+            "SERVICE=ADDRESS",
+            "an address on another LAN that moves with a service address",
+        ),
+    ):
+        parser.add_argument(
+            option, metavar=metavar, action="append", default=[], help=f"{purpose}; repeatable"
+        )
     parser.add_argument(
-        "--dry-run", action="store_true", help="print what would be written, and write nothing"
+        "--address-method", choices=KINDS, help="how a service address is moved; default: lan"
     )
+    parser.add_argument(
+        "--address-command",
+        metavar="PROGRAM",
+        help="the program that moves a service address, with arguments",
+    )
+    parser.add_argument(
+        "--vici", type=Path, metavar="SOCKET", help="charon's VICI socket, if it is not found"
+    )
+    parser.add_argument("--dry-run", action="store_true", help="show the changes, and write nothing")
     parser.set_defaults(command=_init)
 
 
-def _init(options: argparse.Namespace) -> None:
-    config: Path = options.config
-    name = _checked_name(socket.gethostname().partition(".")[0] if options.name is None else options.name)
-    if config.exists():
-        advise(f"{config}: is there already, and stays as it is")
-        endpoint = load_configuration(config).gateway.mesh_endpoint
+def _init(arguments: argparse.Namespace) -> None:
+    options = _setup_options(arguments)
+    joined, requested = _earlier_labels(options.config)
+    labels = _labels(arguments, joined or requested)
+    survey = survey_host(options.vici)
+    advise_survey(survey)
+    plan, planned = make_plan(survey, options)
+    if arguments.dry_run:
+        for each in plan.files:
+            advise_file(each, is_dry_run=True)
+            if each.is_changed:
+                print(dry_run_text(each))
     else:
-        endpoint = _write_configuration(options)
-    if options.dry_run:
-        return
-    key_file = private_key_file_of(config)
+        _apply(plan)
+        print(_request(load_configuration(options.config), labels))
+    advise_warnings(plan.warnings)
+    steps = _with_enrolment(plan, planned, is_member=joined == labels)
+    if steps:
+        advise_steps(steps)
+    if arguments.dry_run:
+        advise("dry run: nothing was written")
+
+
+def _apply(plan: Plan) -> None:
+    changed = [each for each in plan.files if each.is_changed]
+    for each in changed:
+        if not can_write(each.file):
+            raise ConfigurationError(f"{each.file}: cannot be written. Run this command as root")
+    for each in plan.files:
+        if each in changed:
+            each.write()
+        advise_file(each, is_dry_run=False)
+
+
+def _with_enrolment(plan: Plan, planned: Configuration, *, is_member: bool) -> list[str]:
+    """The plan's steps, with those that bring the gateway into the mesh at their place."""
+    if not is_member:
+        enrolment = [
+            "On the authority's machine, with the request that this command prints:\n"
+            "  gossipsa authority admit 'gossipsa-request:...'",
+            "On this gateway, with the authority's token:\n  gossipsa join 'gossipsa-token:...'",
+        ]
+    elif plan.files[0].is_changed:
+        enrolment = [f"Restart gossipsa to apply {planned.file}: systemctl restart gossipsa"]
+    else:
+        enrolment = []
+    return [*plan.steps, *enrolment, *plan.last_steps]
+
+
+def _request(configuration: Configuration, labels: _Labels) -> str:
+    """The request as text. Creates the private key if there is none."""
+    key_file = configuration.private_key_file
     if not key_file.exists():
         write_gateway_key(key_file, os.urandom(SEED_BYTES))
-        advise(f"{key_file}: the private key, which stays here")
+        advise(f"created {key_file}, this gateway's private key; never copy it to another host")
     plain = make_request(read_gateway_keys(key_file))
     request = GatewayRequest(
         signing_key=plain.signing_key,
         exchange_key=plain.exchange_key,
         signature=plain.signature,
-        name=name,
-        site=options.site,
-        zone=options.zone,
-        endpoint=endpoint,
+        name=labels.name,
+        site=labels.site,
+        zone=labels.zone,
+        endpoint=configuration.gateway.mesh_endpoint,
     )
-    print(to_text(TextKind.REQUEST, encode(request)))
-    advise(
-        "next, at the authority: gossipsa authority admit 'gossipsa-request:...', with the line above",
-        "then here: gossipsa join 'gossipsa-token:...', with the line that it prints",
+    text = to_text(TextKind.REQUEST, encode(request))
+    file = key_file.with_name(_REQUEST_FILE)
+    # Without the copy, only the defaults of a repeated run are lost.
+    with suppress(ConfigurationError):
+        copy = FilePlan(file=file, old=read_if_present(file), new=f"{text}\n")
+        if copy.is_changed:
+            copy.write()
+    return text
+
+
+def _earlier_labels(config: Path) -> tuple[_Labels | None, _Labels | None]:
+    """The labels of the gateway's mesh identity, and those of its last request."""
+    joined = requested = None
+    with suppress(ConfigurationError):
+        configuration = load_configuration(config)
+        with suppress(ConfigurationError):
+            identity = read_identity(configuration.identity_file)
+            joined = _Labels(identity.name, identity.site, identity.zone)
+        file = configuration.private_key_file.with_name(_REQUEST_FILE)
+        request = take_text(TextKind.REQUEST, read_text(file), decode_gateway_request, whence=file)
+        requested = _Labels(request.name, request.site, request.zone)
+    return joined, requested
+
+
+def _labels(arguments: argparse.Namespace, earlier: _Labels | None) -> _Labels:
+    given = {key: value for key in _Labels._fields if (value := getattr(arguments, key)) is not None}
+    labels = (earlier or _Labels(socket.gethostname().partition(".")[0]))._replace(**given)
+    if not 0 < len(labels.name) <= _NAME_MAX or not is_printable(labels.name) or labels.name == "localhost":
+        raise ConfigurationError(
+            f"{labels.name!r} cannot be a gateway's name. Give a unique name of up to {_NAME_MAX} printable "
+            "characters with --name NAME"
+        )
+    for option, value in (("--site", labels.site), ("--zone", labels.zone)):
+        if len(value) > _NAME_MAX or (value and not is_printable(value)):
+            raise ConfigurationError(f"{option} {value!r}: use up to {_NAME_MAX} printable characters")
+    return labels
+
+
+def _setup_options(arguments: argparse.Namespace) -> SetupOptions:
+    """Parse the options. Raises ConfigurationError."""
+    pools = [_parsed("--pool", each, parse_pool) for each in arguments.pool]
+    if len(dict(pools)) < len(set(pools)):
+        raise ConfigurationError("--pool: a pool has one network. Give each network its own name")
+    command = arguments.address_command
+    words = () if command is None else _parsed("--address-command", command, _program)
+    if words and arguments.address_method not in (None, "command"):
+        raise ConfigurationError(
+            f"--address-command needs --address-method command, not {arguments.address_method}"
+        )
+    repeat = ["gossipsa", "init"]
+    if arguments.config != CONFIG_FILE:
+        repeat += ["--config", str(arguments.config)]
+    # A dry run stores nothing, so a proposed command must repeat these options.
+    for option in ("name", "site", "zone", "listen", "advertise", "vici") if arguments.dry_run else ():
+        if getattr(arguments, option) is not None:
+            repeat += [f"--{option}", str(getattr(arguments, option))]
+    listen, advertise = (
+        None if text is None else _parsed(option, text, _endpoint)
+        for option, text in (("--listen", arguments.listen), ("--advertise", arguments.advertise))
+    )
+    return SetupOptions(
+        config=arguments.config,
+        command=shlex.join(repeat),
+        listen=listen,
+        advertise=advertise,
+        vici=arguments.vici,
+        service_addresses=tuple(
+            _parsed("--service-address", each, ip_address) for each in arguments.service_address
+        ),
+        standby_for=tuple(_parsed("--standby-for", each, ip_network) for each in arguments.standby_for),
+        linked=tuple(_parsed("--linked-address", each, _link) for each in arguments.linked_address),
+        address_method=arguments.address_method,
+        address_command=words,
+        pools=dict(pools),
     )
 
 
-def _write_configuration(options: argparse.Namespace) -> Endpoint:
-    """Shows what was found, and writes the files that follow from it. Returns where others reach us."""
-    found = _look(options.vici)
-    listen = _choose(options.listen, found)
-    reached = listen if options.advertise is None else _place(options.advertise, "--advertise")
-    text = configuration_text(
-        listen,
-        reached=reached,
-        addresses=found.addresses,
-        charon=found.charon,
-        settings=found.settings,
-        directory=None if options.config == CONFIG_FILE else options.config.parent,
-    )
-    new = [(options.config, text)]
-    if "charon.plugins.ha.local" not in found.settings and found.charon is not None:
-        if includes(STRONGSWAN_CONF, CHARON_FILE):
-            new.append((CHARON_FILE, CHARON_SETTINGS))
-        else:
-            advise(f"put this into {STRONGSWAN_CONF}, which includes no other files:\n\n{CHARON_SETTINGS}")
-    _tell(found, listen, reached)
-    for file, content in new:
-        if options.dry_run:
-            print(f"# would be written to {file}:\n{content}")
-        elif file.exists():
-            advise(f"{file}: is there already, and stays as it is")
-        else:
-            write_new_file(file, content)
-            advise(f"{file}: written")
-    return reached
-
-
-def _look(vici: Path | None) -> HostFound:
-    settings = read_settings()
-    configured = settings.get("charon.plugins.vici.socket", "").removeprefix("unix://")
-    paths = (vici,) if vici else (*([Path(configured)] if configured else []), *VICI_PATHS)
+def _parsed(option: str, text: str, parse: Callable[[str], Parsed]) -> Parsed:
     try:
-        charon, why = find_charon(paths), ""
-    except CharonUnavailableError as error:
-        charon, why = None, str(error)
-    return HostFound(
-        addresses=read_interface_addresses(), charon=charon, why_no_charon=why, settings=settings
-    )
+        return parse(text)
+    except ValueError as error:
+        raise ConfigurationError(f"{option} {text}: {error}") from None
 
 
-def _choose(wanted: str | None, found: HostFound) -> Endpoint:
-    """Where this gateway listens. Raises ConfigurationError if nobody can tell."""
-    if wanted is not None:
-        return _place(wanted, "--listen")
-    if not found.addresses:
-        raise ConfigurationError("this host has no address that others could reach: --listen ADDRESS")
-    named = {
-        address
-        for connection in (found.charon.connections.values() if found.charon else ())
-        for address in connection.listed.local_addresses
-    }
-    best = min(found.addresses, key=lambda each: (each.address not in named, not each.has_default_route))
-    return Endpoint(best.address, MESH_PORT)
-
-
-def _place(text: str, option: str) -> Endpoint:
-    """An address with or without a port. Raises ConfigurationError."""
+def _endpoint(text: str) -> Endpoint:
+    """An address with or without a port."""
     try:
         return Endpoint(ip_address(text.strip("[]")), MESH_PORT)
     except ValueError:
-        pass
-    try:
         return parse_endpoint(text)
-    except ValueError as error:
-        raise ConfigurationError(f"{option}: {error}") from None
 
 
-def _tell(found: HostFound, listen: Endpoint, reached: Endpoint) -> None:
-    addresses = ", ".join(f"{each.address} ({each.interface})" for each in found.addresses)
-    advise(f"addresses: {addresses or 'none'}; other gateways reach this one at {reached}")
-    if listen == reached and any(
-        each.address == listen.address and each.is_private for each in found.addresses
-    ):
-        advise(
-            f"{listen.address} is a private address: if gateways at other sites see another one, set "
-            "gateway.advertise to that, and type `gossipsa init` again"
-        )
-    if found.charon is None:
-        advise(
-            f"warning: no charon answers ({found.why_no_charon}). Install and start strongSwan, or name its "
-            "socket: --vici"
-        )
-        return
-    charon = found.charon
-    connections = ", ".join(sorted(charon.connections)) or "none"
-    pools = (
-        ", ".join(
-            f"{name} ({pool.size} addresses from {pool.base})" for name, pool in sorted(charon.pools.items())
-        )
-        or "none"
-    )
-    advise(f"charon {charon.version} at {charon.vici_path}: connections: {connections}; pools: {pools}")
-    if not charon.has_ha:
-        advise(
-            "charon runs without its plugin `ha`, from which gossipsa learns of clients. Debian has it in "
-            "libcharon-extra-plugins. charon reads its settings when it starts: `gossipsa join` restarts it "
-            "if it has no clients, else do that at an hour that suits them"
-        )
+def _link(text: str) -> tuple[IpAddress, IpAddress]:
+    service, equals, address = text.partition("=")
+    if not equals:
+        raise ValueError("expected SERVICE=ADDRESS, such as 192.0.2.100=10.0.0.100")
+    return ip_address(service), ip_address(address)
 
 
-def _checked_name(name: str) -> str:
-    if not 0 < len(name) <= _NAME_MAX or not is_printable(name) or name == "localhost":
-        raise ConfigurationError(
-            f"{name!r} is no name for a gateway: --name NAME, up to {_NAME_MAX} characters"
-        )
-    return name
+def _program(text: str) -> tuple[str, ...]:
+    words = tuple(shlex.split(text))
+    if not words:
+        raise ValueError("expected the path of a program")
+    return words

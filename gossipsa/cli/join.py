@@ -1,9 +1,8 @@
-"""`gossipsa join`: takes the authority's token, and brings the gateway into the mesh."""
+"""`gossipsa join`: installs the authority's token, starts gossipsa, and checks charon."""
 
 from __future__ import annotations
 
 import argparse
-import json
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -11,10 +10,12 @@ from typing import TypeVar
 
 from gossipsa.cli.advice import advise, date
 from gossipsa.cli.asking import add_config, ask_summary
-from gossipsa.cli.new_configuration import SEEDS_LINE
+from gossipsa.cli.plan_view import advise_steps, advise_warnings
 from gossipsa.cli.services import (
+    ADDRESSES_UNIT,
     CHARON_UNITS,
     GOSSIPSA_UNITS,
+    enable,
     has_systemd,
     restart,
     start_gossipsa,
@@ -22,8 +23,14 @@ from gossipsa.cli.services import (
 )
 from gossipsa.config import Configuration, load_configuration
 from gossipsa.daemon.admin_client import DaemonUnreachableError
-from gossipsa.diagnosis.charon_facts import find_charon
 from gossipsa.errors import CallerError, ConfigurationError, GossipsaError
+from gossipsa.host_setup.options import SetupOptions
+from gossipsa.host_setup.plan import FilePlan, read_if_present
+from gossipsa.host_setup.planner import preparations
+from gossipsa.host_setup.restart import restart_cost, why_restart
+from gossipsa.host_setup.survey import Survey, survey_host
+from gossipsa.host_setup.toml_edit import set_key
+from gossipsa.host_setup.vrrp_plan import retirement
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import (
     identity_text,
@@ -35,7 +42,6 @@ from gossipsa.key_files import (
     trust_list_text,
     write_file,
 )
-from gossipsa.strongswan.errors import CharonUnavailableError
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import Invitation, decode_token
 from gossipsa.wire.keyring import Keyring
@@ -51,10 +57,13 @@ def add_join(parser: argparse.ArgumentParser) -> None:
     """Adds the arguments of the command."""
     add_config(parser)
     parser.add_argument(
-        "token", nargs="+", metavar="TOKEN", help="what `gossipsa authority admit` printed, or a file with it"
+        "token",
+        nargs="+",
+        metavar="TOKEN",
+        help="the output of `gossipsa authority admit`, or a file with it",
     )
     parser.add_argument(
-        "--no-start", action="store_true", help="write the files, and leave it to you to start gossipsa"
+        "--no-start", action="store_true", help="write the files, but do not start gossipsa or restart charon"
     )
     parser.set_defaults(command=_join)
 
@@ -68,15 +77,18 @@ def _join(options: argparse.Namespace) -> None:
     print(f"{own.name} of mesh {trust.mesh}, until {date(own.not_after_s)}")
     advise(*(f"trusts {to_text(TextKind.AUTHORITY, authority)}" for authority in trust.authorities))
     if options.no_start or not has_systemd(GOSSIPSA_UNITS[0]):
-        advise(f"next: gossipsa run --config {options.config}, by a supervisor that starts it again")
+        advise(f"gossipsa was not started. Run it under a supervisor: gossipsa run --config {options.config}")
+        _prepare_charon(configuration, may_restart=False)
         return
     start_gossipsa()
-    _wake_charon(configuration)
+    if configuration.gateway.addresses.own and has_systemd(ADDRESSES_UNIT):
+        enable(ADDRESSES_UNIT)
+    _prepare_charon(configuration, may_restart=True)
     _wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)
 
 
 def _take_token(pieces: Sequence[str]) -> Invitation:
-    """A text that was wrapped, and is not quoted, comes in pieces."""
+    """Decode the token. A token that was wrapped and pasted without quotes arrives in pieces."""
     text = " ".join(pieces)
     if ":" not in text and Path(text).is_file():
         text = read_text(Path(text))
@@ -84,7 +96,7 @@ def _take_token(pieces: Sequence[str]) -> Invitation:
 
 
 def _check(configuration: Configuration, invitation: Invitation) -> None:
-    """Nothing is written that gossipsa could not start with. Raises ConfigurationError."""
+    """Refuse a token that gossipsa could not start with. Raises ConfigurationError."""
     identity, trust = invitation.identity, invitation.trust
     try:
         Keyring(
@@ -95,7 +107,7 @@ def _check(configuration: Configuration, invitation: Invitation) -> None:
         )
     except CallerError as error:
         raise ConfigurationError(
-            f"the token: {error}. `gossipsa init` prints the request for this gateway's key again"
+            f"the token: {error}. Run `gossipsa init` to print this gateway's request again"
         ) from None
     present = _present(read_identity, configuration.identity_file)
     if present is None:
@@ -104,20 +116,20 @@ def _check(configuration: Configuration, invitation: Invitation) -> None:
         present.authority
     ):
         raise ConfigurationError(
-            f"this gateway is {present.name} of mesh {present.mesh}, and the token is for mesh "
-            f"{identity.mesh} of another authority. If it is to change: remove "
+            f"this gateway is {present.name} of mesh {present.mesh}, but the token is for mesh "
+            f"{identity.mesh} of another authority. To move it to that mesh, delete "
             f"{configuration.identity_file}, {configuration.trust_file} and "
-            f"{configuration.state_directory}, and do this again"
+            f"{configuration.state_directory}, and run this command again"
         )
     if present.not_before_s > identity.not_before_s:
         raise ConfigurationError(
-            f"the token was made {date(identity.not_before_s)}, and {configuration.identity_file} is newer: "
-            "take the newest token"
+            f"the token was issued on {date(identity.not_before_s)}, but {configuration.identity_file} is "
+            "newer. Use the newest token"
         )
 
 
 def _present(read: Callable[[Path], Read], file: Path) -> Read | None:
-    """What is there already. A file that cannot be read is replaced, and one that is missing is made."""
+    """The content of an existing file; None if it is missing or damaged, and so has to be written."""
     try:
         return read(file)
     except ConfigurationError:
@@ -135,40 +147,73 @@ def _write(configuration: Configuration, invitation: Invitation) -> None:
 
 
 def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint]) -> None:
-    """In the line that `gossipsa init` wrote; the rest of the file is its operator's."""
-    line = f"seeds = {json.dumps([str(seed) for seed in seeds])}"
-    text = read_text(file)
-    if text.count(f"\n{SEEDS_LINE}\n") == 1:
-        write_file(file, text.replace(f"\n{SEEDS_LINE}\n", f"\n{line}\n").encode())
-    else:
-        advise(f"{file}: put this under [mesh], so that the others are found: {line}")
+    """Set `[mesh] seeds`, and keep the rest of the file."""
+    old = read_if_present(file) or ""
+    try:
+        FilePlan(file=file, old=old, new=set_key(old, "mesh", "seeds", [str(each) for each in seeds])).write()
+    except ConfigurationError as error:
+        advise(f"warning: the seeds were not written to {file}: {error}")
 
 
-def _wake_charon(configuration: Configuration) -> None:
-    """A charon that was started before its plugin `ha` had settings has to be started again."""
+def _prepare_charon(configuration: Configuration, *, may_restart: bool) -> None:
+    """Check that charon runs with gossipsa's settings. Restart it if that interrupts nothing."""
     if configuration.charon is None:
         return
-    try:
-        charon = find_charon((configuration.charon.vici_path,))
-    except CharonUnavailableError as error:
-        advise(f"warning: {error}: start strongSwan")
-        return
-    if charon.has_ha:
-        return
-    unit = unit_that_runs(CHARON_UNITS)
-    if charon.ike_sas or unit is None:
-        advise(
-            f"warning: charon runs without its plugin `ha`, and has {charon.ike_sas} clients. A restart "
-            "loads it, and ends their connections: "
-            f"systemctl restart {unit or 'strongswan'}, at an hour that suits them"
+    vici = configuration.charon.vici_path
+    survey = survey_host(vici)
+    steps = _open_steps(survey, configuration)
+    reason = why_restart(survey)
+    unit = unit_that_runs(CHARON_UNITS) if may_restart and reason else None
+    cost = restart_cost(survey) if reason else None
+    if unit is not None and not steps and cost is None:
+        restart(unit)
+        advise(f"restarted {unit}, which had no clients")
+        survey = _wait_for_charon(vici)
+        if (reason := why_restart(survey)) or survey.charon is None:
+            reason = reason or "charon is not running"
+            steps.append(f"Find the cause in charon's log: journalctl -u {unit}")
+    elif reason is not None:
+        command = f"systemctl restart {unit}" if unit else "systemctl restart strongswan, or ipsec restart"
+        steps += retirement(survey, configuration)
+        steps.append(
+            f"Restart charon once: {command}" + (f"\n{cost} Choose the time yourself." if cost else "")
         )
-        return
-    restart(unit)
-    advise(f"{unit} had no clients, and was restarted with its plugin `ha`")
+    elif survey.charon is None:
+        reason = "charon is not running"
+        steps.append("Start charon: systemctl start strongswan, or ipsec start")
+    steps += [each for each in retirement(survey, configuration) if each not in steps]
+    if reason is None:
+        advise("charon runs with its ha plugin")
+    else:
+        advise(f"warning: failover does not work on this gateway yet: {reason}")
+    if steps:
+        advise_steps([*steps, "Check the result: gossipsa doctor"])
+
+
+def _open_steps(survey: Survey, configuration: Configuration) -> list[str]:
+    """What the operator must do before a restart of charon is of any use."""
+    options = SetupOptions(config=configuration.file)
+    try:
+        plan = preparations(survey, options, configuration)
+    except ConfigurationError as error:
+        return [str(error)]
+    advise_warnings(plan.warnings)
+    has_ha = survey.charon is not None and survey.charon.has_ha
+    if any(each.is_changed for each in plan.files) and not has_ha:
+        return ["Run `gossipsa init` again: charon's settings are incomplete.", *plan.steps]
+    return plan.steps
+
+
+def _wait_for_charon(vici: Path) -> Survey:
+    """Survey the host once charon answers, or after a timeout. starter returns before charon is up."""
+    deadline_s = time.monotonic() + _WAIT_S
+    while (survey := survey_host(vici)).charon is None and time.monotonic() < deadline_s:
+        time.sleep(_POLL_S)
+    return survey
 
 
 def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> None:
-    """Raises GossipsaError if gossipsa does not run, or finds nobody."""
+    """Wait until gossipsa has found another gateway. Raises GossipsaError after a timeout."""
     seeds = [seed for seed in invitation.seeds if seed != own]
     deadline_s = time.monotonic() + _WAIT_S
     alive: list[str] | None = None
@@ -183,15 +228,14 @@ def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> Non
             break
         time.sleep(0 if alive else _POLL_S)
     if alive is None:
-        raise GossipsaError("gossipsa was started, and does not answer: `journalctl -u gossipsa` says why")
+        raise GossipsaError("gossipsa was started, but does not answer. See `journalctl -u gossipsa`")
     if alive:
-        print(f"{len(alive)} other gateways are there: {', '.join(alive)}")
+        print(f"connected to other gateways: {', '.join(alive)}")
     elif not seeds:
         print("the first gateway of its mesh")
     else:
         raise GossipsaError(
-            f"no other gateway answers within {_WAIT_S:.0f} s. Look whether UDP and TCP port {own.port} is "
-            "open "
-            f"both ways between {own} and {', '.join(map(str, seeds))}; `gossipsa doctor` looks for other "
-            "causes"
+            f"no other gateway answered within {_WAIT_S:.0f} s. Check that UDP and TCP port {own.port} is "
+            f"open in both directions between {own} and {', '.join(map(str, seeds))}. `gossipsa doctor` "
+            "looks for other causes"
         )

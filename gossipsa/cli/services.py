@@ -1,4 +1,4 @@
-"""Services of the host, by systemd."""
+"""Starts and restarts the host's services through systemd."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from pathlib import Path
 from gossipsa.errors import GossipsaError
 
 GOSSIPSA_UNITS = ("gossipsa.socket", "gossipsa.service")
+ADDRESSES_UNIT = "gossipsa-addresses.service"
+"""Adds the gateway's own service addresses at boot, even if gossipsa fails to start."""
 CHARON_UNITS = ("strongswan.service", "strongswan-starter.service", "strongswan-swanctl.service")
-"""Of Debian's packages charon-systemd and strongswan-starter, and of others."""
+"""The names that charon's unit has in Debian's packages and in other distributions."""
 _RUNNING = Path("/run/systemd/system")
 _TIMEOUT_S = 60
 
@@ -26,17 +28,22 @@ def unit_that_runs(units: Sequence[str]) -> str | None:
 
 
 def start_gossipsa() -> None:
-    """Starts gossipsa now and with the host, or again if it runs. Raises GossipsaError.
+    """Enable gossipsa, and start or restart it. Raises GossipsaError.
 
-    The socket is left as it is: what charon tells meanwhile waits there, and nobody else gets the port.
+    The socket unit is not restarted: it queues charon's messages, and keeps other processes off the port.
     """
     _do("enable", *GOSSIPSA_UNITS)
     _do("start", GOSSIPSA_UNITS[0])
     _do("restart", GOSSIPSA_UNITS[1])
 
 
+def enable(unit: str) -> None:
+    """Start a service at each boot from now on. Raises GossipsaError."""
+    _do("enable", unit)
+
+
 def restart(unit: str) -> None:
-    """Ends a service and starts it again. Raises GossipsaError."""
+    """Restart a service. Raises GossipsaError."""
     _do("restart", unit)
 
 

@@ -16,6 +16,8 @@ HA_LOCAL = Endpoint(address=IPv4Address("127.0.0.1"), port=HA_PORT)
 HA_REMOTE = Endpoint(address=IPv4Address("127.0.0.2"), port=HA_PORT)
 IKE_SA_TABLE_SIZE = 4_096
 """What is advised for charon.ikesa_table_size."""
+POOL_FALLBACK_S = 20
+"""How long after its start charon opens the pools of the ha plugin by itself."""
 POLICY_HASHING = """\
             spdh_thresh {
                 ipv4 {

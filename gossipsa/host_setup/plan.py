@@ -1,0 +1,95 @@
+"""The changes that `gossipsa init` would make to a host, and what is left for the operator to do."""
+
+from __future__ import annotations
+
+import codecs
+import os
+import stat
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from gossipsa.errors import ConfigurationError
+
+_NEW_FILE_MODE = 0o644
+"""charon may run as its own user, and must read its settings whatever the operator's umask is."""
+
+
+class Change(NamedTuple):
+    """One changed setting, and what the change affects."""
+
+    setting: str
+    effect: str
+
+
+@dataclass(slots=True, kw_only=True)
+class FilePlan:
+    """The present and the planned content of a file."""
+
+    file: Path
+    old: str | None
+    """None if the file does not exist."""
+    new: str
+    takes_effect: str = ""
+    """When the changes take effect, as a clause."""
+    changes: list[Change] = field(default_factory=list)
+
+    @property
+    def is_changed(self) -> bool:
+        """True if the file has to be written."""
+        return self.new != self.old
+
+    def write(self) -> None:
+        """Replace the file atomically, keeping its owner, mode and symlinks. Raises ConfigurationError."""
+        target = self.file.resolve()
+        temporary = target.with_name(f".{target.name}.{os.getpid()}")
+        try:
+            if not target.parent.exists():
+                target.parent.mkdir(parents=True)
+                target.parent.chmod(0o755)
+            status = None if self.old is None else target.stat()
+            try:
+                with temporary.open("x", encoding="utf-8", newline="") as opened:
+                    if status is not None:
+                        os.fchown(opened.fileno(), status.st_uid, status.st_gid)
+                    os.fchmod(opened.fileno(), stat.S_IMODE(status.st_mode) if status else _NEW_FILE_MODE)
+                    opened.write(self.new)
+                    opened.flush()
+                    os.fsync(opened.fileno())
+                temporary.replace(target)
+            finally:
+                temporary.unlink(missing_ok=True)
+        except OSError as error:
+            raise ConfigurationError(f"{self.file}: cannot be written: {error.strerror}") from None
+
+
+@dataclass(slots=True, kw_only=True)
+class Plan:
+    """Everything that one run of `gossipsa init` decided."""
+
+    files: list[FilePlan] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    steps: list[str] = field(default_factory=list)
+    """What the operator must do before gossipsa starts, in order. A step may have several lines."""
+    last_steps: list[str] = field(default_factory=list)
+    """What the operator must do once gossipsa runs."""
+
+
+def read_if_present(file: Path) -> str | None:
+    """The text of a file, or None if it does not exist. Raises ConfigurationError."""
+    try:
+        data = file.read_bytes()
+        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise ConfigurationError(f"{file}: cannot be edited, because it is not UTF-8. Convert it") from None
+
+
+def can_write(file: Path) -> bool:
+    """True if this process may create or replace the file."""
+    directory = next(each for each in file.resolve().parents if os.path.exists(each))
+    return os.access(directory, os.W_OK)
