@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 
 def plain(text: str) -> str:
     """The text with everything escaped that would not be seen as it is: control characters, for example.
@@ -14,3 +16,36 @@ def plain(text: str) -> str:
         character if character.isprintable() else character.encode("unicode_escape").decode()
         for character in text
     )
+
+
+def plain_values(value: Any) -> Any:
+    """Decoded JSON with `plain` applied to every string in it, keys included."""
+    if isinstance(value, str):
+        return plain(value)
+    if isinstance(value, list):
+        return [plain_values(item) for item in value]
+    if isinstance(value, dict):
+        return {plain(key): plain_values(item) for key, item in value.items()}
+    return value
+
+
+def plain_json(text: str) -> str:
+    """JSON with the same meaning that is safe on a terminal.
+
+    Encoders leave C1 controls and direction overrides in strings as they are. They become JSON escapes.
+    """
+    if text.replace("\n", "").isprintable():
+        return text
+    return "".join(
+        character if character.isprintable() or character == "\n" else _json_escape(character)
+        for character in text
+    )
+
+
+def _json_escape(character: str) -> str:
+    return "\\u" + character.encode("utf-16-be").hex(" ", 2).replace(" ", "\\u")
+
+
+def encodable(text: str) -> str:
+    """The text with surrogates escaped. Paths and VICI strings that are not UTF-8 contain them."""
+    return text if text.isascii() else text.encode(errors="backslashreplace").decode()

@@ -25,20 +25,25 @@ import os
 import socket
 import stat
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 import trio
 
+from gossipsa.core.effects import Report
 from gossipsa.daemon.counts import Count, Counts
+from gossipsa.daemon.gateway_answers import EVENT_NUMBER_MAX
 from gossipsa.daemon.mesh_questions import MeshQuestions
+from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.key_files import take_identities
+from gossipsa.plain_text import encodable
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.codec import Decoder, MessageDecodeError
 from gossipsa.wire.identity import Identity
@@ -47,6 +52,7 @@ REQUEST_BYTES_MAX = 256 << 10
 _CONNECTIONS_MAX = 32
 """Further ones wait for their turn."""
 _IDLE_S = 60.0
+"""How long a client may take to send a request or to read an answer, and the daemon to carry one out."""
 _BACKLOG = 256
 _CLIENTS_AT_ONCE = 64
 """Some 3 ms of work."""
@@ -68,8 +74,9 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     address: str | None = None
     action: str | None = None
     to: str | None = None
-    about: str | None = None
-    since: dict[str, int] | None = None
+    # The core sends these two to other gateways, so they must fit the fields of `AskGateway`.
+    about: Annotated[str, msgspec.Meta(max_length=512)] | None = None
+    since: dict[str, Annotated[int, msgspec.Meta(ge=0, le=EVENT_NUMBER_MAX)]] | None = None
     alone: bool = False
     program: str | None = None
 
@@ -126,20 +133,30 @@ _REQUEST_DECODER = msgspec.json.Decoder(Request)
 
 
 class AdminRequests:
-    """Carries out requests, one line each."""
+    """Carries out requests, one line each.
 
-    def __init__(self, actions: AdminActions, *, counts: Counts) -> None:
+    Attributes:
+        report: takes the event about a request that failed unexpectedly.
+    """
+
+    def __init__(
+        self, actions: AdminActions, *, counts: Counts, report: Callable[[Report], None] = log_failure
+    ) -> None:
+        self.report = report
         self._actions = actions
         self._counts = counts
 
     async def answer(self, line: bytes) -> bytes:
         """The answer to one line, without the end of the line. Never raises for what the line says."""
         self._counts.add(Count.ADMIN_REQUESTS)
-        try:
-            return msgspec.json.encode(await self._carry_out(_decode_request(line)))
-        except GossipsaError as error:
-            self._counts.add(Count.ADMIN_REQUESTS_BAD)
-            return msgspec.json.encode({"error": str(error)})
+        reason = f"the request did not finish within {_IDLE_S:.0f} s: see the daemon's log"
+        with RequestBoundary("admin request", self.report) as boundary, trio.move_on_after(_IDLE_S):
+            try:
+                return msgspec.json.encode(await self._carry_out(_decode_request(line)))
+            except GossipsaError as error:
+                reason = str(error)
+        self._counts.add(Count.ADMIN_REQUESTS_BAD)
+        return msgspec.json.encode({"error": boundary.failure or encodable(reason)})
 
     async def _carry_out(self, request: Request) -> Any:
         _check_arguments(request)
@@ -153,7 +170,7 @@ class AdminRequests:
             case "leave":
                 self._actions.leave()
             case "restart" if self._actions.restart is not None:
-                await self._actions.restart(Path(request.program) if request.program else None)
+                await self._actions.restart(_decode_program(request))
             case "trust":
                 await self._actions.trust(_decode_trust(request))
             case "renew" if self._actions.renew is not None:
@@ -249,15 +266,18 @@ class AdminServer:
                     self._free.release()
                     await trio.sleep(0.1)
                     continue
-                nursery.start_soon(self._serve, trio.SocketStream(accepted))
+                nursery.start_soon(self._serve, accepted)
 
-    async def _serve(self, stream: trio.SocketStream) -> None:
+    async def _serve(self, accepted: trio.socket.SocketType) -> None:
         try:
-            await self._converse(stream)
-        except (trio.BrokenResourceError, OSError):
-            pass
+            # A client that disconnects, or does not read its answer, only loses its connection.
+            with (
+                RequestBoundary("admin connection", self._requests.report),
+                suppress(trio.BrokenResourceError, trio.TooSlowError),
+            ):
+                await self._converse(trio.SocketStream(accepted))
         finally:
-            stream.socket.close()
+            accepted.close()
             self._free.release()
 
     async def _converse(self, stream: trio.SocketStream) -> None:
@@ -271,8 +291,9 @@ class AdminServer:
             while (end := buffer.find(b"\n")) >= 0:
                 line = bytes(buffer[:end])
                 del buffer[: end + 1]
+                answer = await self._requests.answer(line)
                 with trio.fail_after(_IDLE_S):
-                    await stream.send_all(await self._requests.answer(line) + b"\n")
+                    await stream.send_all(answer + b"\n")
             if len(buffer) > REQUEST_BYTES_MAX:
                 too_long = msgspec.json.encode({"error": f"a request has at most {REQUEST_BYTES_MAX} bytes"})
                 with trio.fail_after(_IDLE_S):
@@ -292,6 +313,12 @@ def _decode_request(line: bytes) -> Request:
         return _REQUEST_DECODER.decode(line)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise RequestError(f"bad request: {error}") from None
+
+
+def _decode_program(request: Request) -> Path | None:
+    if "\0" in (request.program or ""):
+        raise RequestError("program: a path must not contain a NUL character")
+    return Path(request.program) if request.program else None
 
 
 def _decode_trust(request: Request) -> bytes:

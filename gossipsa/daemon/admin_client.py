@@ -56,7 +56,7 @@ def decode_answer(line: bytes) -> dict[str, Any]:
     if not isinstance(answer, dict):
         raise DaemonUnreachableError("what answers on the admin socket is no gossipsa")
     if "error" in answer:
-        raise DaemonRefusedError(str(answer["error"]))
+        raise DaemonRefusedError(answer["error"] if isinstance(answer["error"], str) else "no reason given")
     return answer
 
 

@@ -22,7 +22,7 @@ from gossipsa.daemon.line_writer import LineStream, LineWriter, Trouble
 from gossipsa.daemon.repeats import Repeats
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
-from gossipsa.plain_text import plain
+from gossipsa.plain_text import encodable, plain
 
 LineFormat = Literal["text", "json"]
 
@@ -142,7 +142,7 @@ class EventLog:
             own=self._own,
             gateway=report.gateway or "",
             client=report.client.hex() if report.client else "",
-            detail=report.detail,
+            detail=encodable(report.detail),
             count=report.count,
         )
         if self._events_file is not None:
@@ -166,7 +166,7 @@ class EventLog:
                 event="log",
                 own=self._own,
                 logger=record.name,
-                detail=message,
+                detail=encodable(message),
             )
         )
 

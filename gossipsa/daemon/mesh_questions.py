@@ -11,10 +11,13 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
+from gossipsa.core.effects import Report
 from gossipsa.core.inputs import Input
 from gossipsa.core.inspection import Inspection
-from gossipsa.daemon.admin_client import decode_answer
+from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
 from gossipsa.daemon.clock import monotonic_ns
+from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, Takeovers, checked_answer
+from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.daemon.version import release
 from gossipsa.diagnosis.examination import Examination
 from gossipsa.errors import GossipsaError
@@ -27,7 +30,7 @@ from gossipsa.mesh.questions import (
     SayToGateway,
 )
 from gossipsa.moves.planned_moves import MoveClient
-from gossipsa.status import ClientExplanation, GatewayStatus, Happening, Rehearsal, TakeoverAccount
+from gossipsa.status import GatewayStatus, Rehearsal
 from gossipsa.swim.allowance import SenderAllowances
 
 T = TypeVar("T")
@@ -53,33 +56,15 @@ class UnknownGatewayError(GossipsaError):
     """Nobody of that name was ever seen here."""
 
 
-class Found(msgspec.Struct, frozen=True, kw_only=True):
-    """What one gateway answers to `explain`."""
-
-    clients: tuple[ClientExplanation, ...]
-
-
-class Events(msgspec.Struct, frozen=True, kw_only=True):
-    """What one gateway answers to `events`."""
-
-    boot: str
-    """Numbers of events count within one."""
-    events: tuple[Happening, ...]
-
-
-class Takeovers(msgspec.Struct, frozen=True, kw_only=True):
-    """What one gateway answers to `takeovers`."""
-
-    takeovers: tuple[TakeoverAccount, ...]
-
-
 class MeshAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """What the gateways of the mesh answer, this one included."""
 
     answers: dict[str, Any]
     """By gateway."""
     silent: tuple[str, ...] = ()
-    """Live gateways that did not answer in time, or refused."""
+    """Live gateways that did not answer in time, refused, or gave an invalid answer."""
+    invalid: tuple[str, ...] = ()
+    """Those of `silent` whose answer was invalid."""
     older: tuple[str, ...] = ()
     """Gateways of a release that cannot be asked."""
     not_asked: int = 0
@@ -94,6 +79,7 @@ class MeshQuestions:
         status: of this gateway, without clients.
         tell: takes inputs for the core.
         examine: looks at this gateway, as `gossipsa doctor` does.
+        report: takes events about invalid answers and failed requests.
     """
 
     def __init__(
@@ -103,7 +89,9 @@ class MeshQuestions:
         status: Callable[[], GatewayStatus],
         tell: Callable[[Input], Awaitable[None]],
         examine: Callable[[], Awaitable[Examination]] | None = None,
+        report: Callable[[Report], None] = log_failure,
     ) -> None:
+        self._report = report
         self._inspection = inspection
         self._examine = examine
         self._status = status
@@ -133,7 +121,8 @@ class MeshQuestions:
     async def _rehearse_on(self) -> None:
         while True:
             begun_s = trio.current_time()
-            self._inspection.keep_rehearsal(await self.rehearse(self._inspection.name))
+            with RequestBoundary("periodic rehearsal", self._report):
+                self._inspection.keep_rehearsal(await self.rehearse(self._inspection.name))
             # With very many clients it takes longer, and no greater part of the time.
             await trio.sleep(max(_REHEARSAL_INTERVAL_S, _REST * (trio.current_time() - begun_s)))
 
@@ -141,11 +130,16 @@ class MeshQuestions:
         async for heard in self._to_answer:
             question = heard.message
             assert isinstance(question, AskGateway)
-            if question.topic == "give-back":
-                told: object = await self._give_back(question.subject, heard.sender)
-            else:
-                told = await self.answer(question)
-            answer = msgspec.json.encode(told)
+            with RequestBoundary(
+                f"question {question.topic!r}", self._report, gateway=heard.sender
+            ) as boundary:
+                if question.topic == "give-back":
+                    told: object = await self._give_back(question.subject, heard.sender)
+                else:
+                    told = await self.answer(question)
+                answer = msgspec.json.encode(told)
+            if boundary.failure:
+                answer = msgspec.json.encode({"error": boundary.failure})
             if len(answer) > ANSWER_BYTES_MAX:
                 answer = msgspec.json.encode({"error": "the answer is too long for one message"})
             reply = AnswerGateway(number=question.number, answer=answer)
@@ -182,7 +176,8 @@ class MeshQuestions:
     async def call_back(self, client: ClientId, *, gateway: str) -> bool:
         """Asks a gateway for a client that went there from here. False: it did not agree."""
         question = AskGateway(number=0, topic="give-back", subject=client.hex())
-        return bool(await self._ask({GatewayName(gateway): question}))
+        answers, _ = await self._ask({GatewayName(gateway): question})
+        return any(answer.ok for answer in answers.values())
 
     async def _give_back(self, client: str, sender: GatewayName) -> object:
         """Only who had the client before may ask for it: a stolen key gathers no clients by this."""
@@ -209,9 +204,9 @@ class MeshQuestions:
         peers = dict(self._inspection.live_peers())
         if peers.get(name) and not alone:
             question = AskGateway(number=0, topic="rehearse", subject=name)
-            answer = (await self._ask({name: question})).get(name)
-            if answer is not None:
-                return answer
+            answers, _ = await self._ask({name: question})
+            if name in answers:
+                return answers[name]
         return await self.rehearse(name)
 
     async def ask_mesh(
@@ -231,19 +226,23 @@ class MeshQuestions:
         def question(name: GatewayName) -> AskGateway:
             return AskGateway(number=0, topic=topic, subject=subject, since=since.get(name, 0))
 
-        answers = await self._ask({name: question(name) for name in able[:_ASKED_MAX]})
+        answers, invalid = await self._ask({name: question(name) for name in able[:_ASKED_MAX]})
         silent = tuple(name for name in able[:_ASKED_MAX] if name not in answers)
         own_answer = await self.answer(question(own))
         return MeshAnswer(
             answers={own: own_answer, **answers},
             silent=silent,
+            invalid=invalid,
             older=older,
             not_asked=len(able[_ASKED_MAX:]),
         )
 
-    async def _ask(self, questions: Mapping[GatewayName, AskGateway]) -> dict[str, Any]:
-        """All at once. Who does not answer in time is missing in what is returned, and who refuses."""
+    async def _ask(
+        self, questions: Mapping[GatewayName, AskGateway]
+    ) -> tuple[dict[str, Any], tuple[str, ...]]:
+        """Asks all at once. Returns the valid answers by gateway, and the gateways with an invalid answer."""
         answers: dict[str, Any] = {}
+        invalid: list[str] = []
 
         async def ask(name: GatewayName, question: AskGateway) -> None:
             self._number += 1
@@ -253,25 +252,29 @@ class MeshQuestions:
             try:
                 numbered = msgspec.structs.replace(question, number=self._number)
                 await self._tell(SayToGateway(to=name, message=numbered))
-                answer = _read(await receiver.receive())
+                answers[name] = _read(question.topic, await receiver.receive(), sender=name)
+            except DaemonRefusedError:
+                pass
+            except InvalidAnswerError as error:
+                invalid.append(name)
+                detail = f"answer to {question.topic!r}: {error}"
+                self._report(Report(event="answer-refused", gateway=name, detail=detail))
             finally:
                 self._waiting.pop(key, None)
-            if answer is not None:
-                answers[name] = answer
 
         with trio.move_on_after(_PATIENCE_S):
             async with trio.open_nursery() as nursery:
                 for name, question in questions.items():
                     nursery.start_soon(ask, name, question)
-        return answers
+        return answers, tuple(sorted(invalid))
 
 
-def _read(answer: bytes) -> dict[str, Any] | None:
-    """None for what is no answer, or a refusal."""
+def _read(topic: str, answer: bytes, *, sender: GatewayName) -> Any:
+    """Decodes and validates an answer. Raises InvalidAnswerError, or DaemonRefusedError for a refusal."""
     try:
-        return decode_answer(answer)
-    except GossipsaError:
-        return None
+        return checked_answer(topic, decode_answer(answer), sender=sender)
+    except DaemonUnreachableError:
+        raise InvalidAnswerError("it is not a JSON object") from None
 
 
 async def _some_at_a_time(found: Iterator[T | None], *, most: int) -> list[T]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 
 import trio
 
+from gossipsa.core.effects import Report
 from gossipsa.daemon.metrics import Family, render_text
 from gossipsa.daemon.process_metrics import PREFIX, process_families
+from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint
 
@@ -21,7 +24,12 @@ class MetricsUnavailableError(GossipsaError):
     """The address cannot be served."""
 
 
-async def serve_metrics(listen: Endpoint, collect: Callable[[], Iterable[Family]]) -> None:
+async def serve_metrics(
+    listen: Endpoint,
+    collect: Callable[[], Iterable[Family]],
+    *,
+    report: Callable[[Report], None] = log_failure,
+) -> None:
     """Serve until cancelled. A daemon that hangs gives no answer, rather than an old one.
 
     Raises:
@@ -32,11 +40,15 @@ async def serve_metrics(listen: Endpoint, collect: Callable[[], Iterable[Family]
     except OSError as error:
         raise MetricsUnavailableError(f"{listen}: {error.strerror}") from None
     free = trio.Semaphore(_CONNECTIONS_MAX)
-    await trio.serve_listeners(partial(_serve, collect=collect, free=free), listeners)
+    await trio.serve_listeners(partial(_serve, collect=collect, free=free, report=report), listeners)
 
 
 async def _serve(
-    stream: trio.SocketStream, *, collect: Callable[[], Iterable[Family]], free: trio.Semaphore
+    stream: trio.SocketStream,
+    *,
+    collect: Callable[[], Iterable[Family]],
+    free: trio.Semaphore,
+    report: Callable[[Report], None],
 ) -> None:
     """Answers one request, whatever path it asks for."""
     async with stream:
@@ -45,13 +57,14 @@ async def _serve(
         except trio.WouldBlock:
             return
         try:
-            with trio.move_on_after(_PATIENCE_S):
+            with (
+                RequestBoundary("metrics request", report),
+                suppress(trio.BrokenResourceError),
+                trio.move_on_after(_PATIENCE_S),
+            ):
                 method = await _read_method(stream)
                 if method:
                     await stream.send_all(_answer(method, collect))
-        except trio.BrokenResourceError:
-            # Whoever asked has gone.
-            pass
         finally:
             free.release()
 

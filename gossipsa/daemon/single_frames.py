@@ -7,11 +7,14 @@ frame, and only so many are under way.
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 
 import trio
 
+from gossipsa.core.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
+from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint
 
@@ -24,7 +27,14 @@ PATIENCE_S = 3.0
 class SingleFrames:
     """Sends frames that nobody waits for."""
 
-    def __init__(self, *, counts: Counts, patience_s: float = PATIENCE_S) -> None:
+    def __init__(
+        self,
+        *,
+        counts: Counts,
+        patience_s: float = PATIENCE_S,
+        report: Callable[[Report], None] = log_failure,
+    ) -> None:
+        self._report = report
         self._counts = counts
         self._patience_s = patience_s
         self._nursery: trio.Nursery | None = None
@@ -51,16 +61,23 @@ class SingleFrames:
         self._nursery.start_soon(self._send, destination, encode_frame(data))
 
     async def _send(self, destination: Endpoint, frame: bytes) -> None:
-        tcp = trio.socket.socket(family_of(destination), socket.SOCK_STREAM)
+        try:
+            with RequestBoundary(f"connection to {destination}", self._report):
+                await self._connect_and_send(destination, frame)
+        finally:
+            self._under_way -= 1
+
+    async def _connect_and_send(self, destination: Endpoint, frame: bytes) -> None:
         connected = False
         try:
-            with trio.fail_after(self._patience_s):
+            # Opening fails if the host lacks the address family, or the process has no descriptor left.
+            with (
+                trio.socket.socket(family_of(destination), socket.SOCK_STREAM) as tcp,
+                trio.fail_after(self._patience_s),
+            ):
                 await tcp.connect((str(destination.address), destination.port))
                 connected = True
                 await trio.SocketStream(tcp).send_all(frame)
             self._counts.add(Count.FRAMES_SENT)
         except (OSError, trio.TooSlowError, trio.BrokenResourceError):
             self._counts.add(Count.FRAMES_LOST if connected else Count.STREAM_CONNECTS_FAILED)
-        finally:
-            tcp.close()
-            self._under_way -= 1

@@ -14,6 +14,7 @@ from gossipsa.core.effects import Report
 from gossipsa.core.inputs import FrameReceived, Input
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import FrameError, FrameReader
+from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.daemon.tcp_segments import keep_small
 from gossipsa.daemon.udp import endpoint_of, family_of, socket_address
 from gossipsa.errors import ConfigurationError
@@ -155,18 +156,23 @@ class StreamListener:
         self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]
     ) -> None:
         try:
-            with connection.scope:
-                _set_keepalive(connection.stream.socket)
-                await self._read(connection, pass_on)
+            with RequestBoundary(f"connection from {connection.peer}", self._report), connection.scope:
+                await self._read_until_broken(connection, pass_on)
+        finally:
+            self._forget(connection)
+            connection.stream.socket.close()
+
+    async def _read_until_broken(
+        self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]
+    ) -> None:
+        try:
+            _set_keepalive(connection.stream.socket)
+            await self._read(connection, pass_on)
         except FrameError as error:
             self._counts.add(Count.STREAMS_BROKEN)
             self._report(Report(event="stream-refused", detail=f"{connection.peer}: {error}"))
         except (trio.BrokenResourceError, OSError):
             self._counts.add(Count.STREAMS_BROKEN)
-        finally:
-            self._forget(connection)
-            # Closing must not wait for anybody.
-            connection.stream.socket.close()
 
     async def _read(
         self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]

@@ -14,6 +14,7 @@ import trio
 from gossipsa.core.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
+from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.daemon.tcp_segments import keep_small, stuck_segment_bytes
 from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint, GatewayName
@@ -155,7 +156,10 @@ class StreamSender:
 
     async def _serve(self, lane: _Lane) -> None:
         with lane.scope:
-            await self._keep_connected(lane)
+            while True:
+                with RequestBoundary(f"connection to {lane.destination}", self._report, gateway=lane.name):
+                    await self._keep_connected(lane)
+                await trio.sleep(self._limits.backoff_max_s)
 
     async def _keep_connected(self, lane: _Lane) -> None:
         backoff_s = self._limits.backoff_first_s
@@ -194,7 +198,11 @@ class StreamSender:
             await changed.wait()
 
     async def _connect(self, destination: Endpoint) -> trio.SocketStream | None:
-        plain = trio.socket.socket(family_of(destination), socket.SOCK_STREAM)
+        try:
+            plain = trio.socket.socket(family_of(destination), socket.SOCK_STREAM)
+        except OSError:
+            # The host lacks the address family, or the process has no descriptor left.
+            return None
         try:
             keep_small(plain)
             plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

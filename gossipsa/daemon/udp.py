@@ -22,24 +22,9 @@ _BATCH_MAX = 64
 _ENDPOINTS_MAX = 4_096
 """Whose addresses are kept as sockets take and give them: a datagram costs much else."""
 
-# Troubles of one destination, or of a host that is reconfigured: the datagram is lost, as datagrams are.
-_TOLERATED = frozenset(
-    {
-        errno.EMSGSIZE,
-        errno.ECONNREFUSED,
-        errno.ENETUNREACH,
-        errno.EHOSTUNREACH,
-        errno.ENETDOWN,
-        errno.EHOSTDOWN,
-        errno.EADDRNOTAVAIL,
-        errno.EINVAL,
-        errno.EPERM,
-        errno.EACCES,
-        errno.ENOBUFS,
-        errno.ENOMEM,
-        errno.EAFNOSUPPORT,
-    }
-)
+_SOCKET_UNUSABLE = frozenset({errno.EBADF, errno.ENOTSOCK})
+"""Every other error loses one datagram. Other gateways choose the destinations, and the route to one can fail
+with any errno: WireGuard, for example, returns ENOKEY."""
 
 
 @lru_cache(maxsize=_ENDPOINTS_MAX)
@@ -106,7 +91,7 @@ class MeshSocket:
             # No room, or an address of a family that this socket does not speak.
             self._counts.add(Count.DATAGRAMS_UNSENT)
         except OSError as error:
-            if error.errno not in _TOLERATED:
+            if error.errno in _SOCKET_UNUSABLE:
                 raise
             self._counts.add(Count.DATAGRAMS_UNSENT)
         else:
@@ -127,7 +112,7 @@ class MeshSocket:
                     break
                 except OSError as error:
                     # An ICMP error about something sent earlier.
-                    if error.errno not in _TOLERATED:
+                    if error.errno in _SOCKET_UNUSABLE:
                         raise
                     continue
                 if len(data) > DATAGRAM_BYTES_MAX:
