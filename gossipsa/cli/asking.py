@@ -5,15 +5,20 @@ from __future__ import annotations
 import argparse
 import re
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any
 
 from gossipsa.errors import ConfigurationError
+from gossipsa.plain_text import plain_json, plain_values
 
 CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 """As in `config.py`, which would load most of the daemon."""
 
+_PRINTS_JSON = ContextVar("prints_json", default=False)
 _TABLE = re.compile(r"^\s*\[\s*([^\]]*?)\s*\]")
 _SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
 
@@ -34,14 +39,31 @@ def print_json(value: object) -> None:
     """Prints what a program is to read."""
     import msgspec  # noqa: PLC0415
 
-    print(msgspec.json.format(msgspec.json.encode(value)).decode())
+    print(plain_json(msgspec.json.format(msgspec.json.encode(value)).decode()))
+
+
+@contextmanager
+def output_format(*, is_json: bool) -> Iterator[None]:
+    """Tells `ask` whether the running command prints JSON, in which strings keep their exact values."""
+    token = _PRINTS_JSON.set(is_json)
+    try:
+        yield
+    finally:
+        _PRINTS_JSON.reset(token)
 
 
 def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
-    """Asks the daemon that runs with a configuration. Raises GossipsaError."""
+    """Asks the daemon that runs with a configuration. Raises GossipsaError.
+
+    Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
+    all commands and the web page, so that no such text can control the terminal or start a line of its own.
+    """
     from gossipsa.daemon.admin_client import ask_daemon  # noqa: PLC0415
 
     answer = ask_daemon(admin_socket(config), {"op": op, **arguments})
+    # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
+    if op != "metrics" and not _PRINTS_JSON.get():
+        answer = plain_values(answer)
     if "warning" in answer:
         print(f"gossipsa: warning: {answer['warning']}", file=sys.stderr)
     return answer

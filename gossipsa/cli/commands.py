@@ -12,10 +12,12 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from importlib import import_module
 
+from gossipsa.cli.asking import output_format
 from gossipsa.cli.command import Command
 from gossipsa.cli.enrolment_commands import ENROLMENT_COMMANDS
 from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
+from gossipsa.plain_text import plain
 
 EXIT_FAILED = 1
 EXIT_CONFIGURATION = 78
@@ -69,6 +71,9 @@ COMMANDS = (
         "request", "gateway_key:add_request", "Print the request for an identity for a private key file."
     ),
     *ENROLMENT_COMMANDS,
+    Command(
+        "ha-guard", "ha_guard:add_ha_guard", "Keep local users from the port on which charon sends keys."
+    ),
     Command(
         "client",
         "client:add_client",
@@ -143,13 +148,14 @@ class _PrintVersion(argparse.Action):
 def _main(arguments: Sequence[str]) -> int:
     options = build_parser(loaded=frozenset(arguments[:1])).parse_args(arguments)
     try:
-        options.command(options)
+        with output_format(is_json=getattr(options, "json", False)):
+            options.command(options)
     except (GossipsaError, BaseExceptionGroup) as error:
         errors = list(_leaves(error))
         if not all(isinstance(leaf, GossipsaError) for leaf in errors):
             raise
         for leaf in errors:
-            print(f"gossipsa: {leaf}", file=sys.stderr)
+            print("gossipsa:", "\n".join(map(plain, str(leaf).split("\n"))), file=sys.stderr)
         is_misconfigured = any(isinstance(leaf, ConfigurationError) for leaf in errors)
         return EXIT_CONFIGURATION if is_misconfigured else EXIT_FAILED
     return 0

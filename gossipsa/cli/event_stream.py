@@ -9,12 +9,8 @@ import msgspec
 
 from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.times import now_s
+from gossipsa.daemon.gateway_answers import Events, InvalidAnswerError, checked_answer
 from gossipsa.status import Happening
-
-
-class _Events(msgspec.Struct, frozen=True, kw_only=True):
-    boot: str
-    events: tuple[Happening, ...]
 
 
 class EventStream:
@@ -36,7 +32,12 @@ class EventStream:
         now = now_s()
         news = []
         for name, answer in answers.answers.items():
-            events = msgspec.convert(answer, _Events)
+            try:
+                events: Events = checked_answer("events", answer, sender=name)
+            except InvalidAnswerError:
+                # The running daemon is of a release that passes answers on unchecked.
+                answers = msgspec.structs.replace(answers, invalid=(*answers.invalid, name))
+                continue
             boot, _ = self._known.get(name, (events.boot, 0))
             if boot != events.boot:
                 # It began anew, and counts from the start: what it said since comes with the next question.

@@ -13,7 +13,7 @@ import msgspec
 from gossipsa.cli.asking import add_config, ask
 from gossipsa.cli.event_stream import EventStream
 from gossipsa.cli.times import local_time
-from gossipsa.plain_text import plain
+from gossipsa.plain_text import plain, plain_json
 from gossipsa.status import Happening
 
 POLL_S = 1.0
@@ -35,25 +35,33 @@ def add_events(parser: argparse.ArgumentParser) -> None:
 def _events(options: argparse.Namespace) -> None:
     stream = EventStream(partial(ask, options.config, "events", **({"alone": True} if options.here else {})))
     shown, answers = stream.more()
-    for line in answers.gaps():
-        print(line, file=sys.stderr)
+    gaps = tuple(answers.gaps())
+    _print_gaps(gaps)
     _print(shown[-options.last :] if options.last > 0 else [], options)
     while options.follow:
         sys.stdout.flush()
         time.sleep(POLL_S)
-        _print(stream.more()[0], options)
+        shown, answers = stream.more()
+        before, gaps = gaps, tuple(answers.gaps())
+        _print_gaps(line for line in gaps if line not in before)
+        _print(shown, options)
+
+
+def _print_gaps(lines: Iterable[str]) -> None:
+    for line in lines:
+        print(line, file=sys.stderr)
 
 
 def _print(events: Iterable[tuple[float, Happening]], options: argparse.Namespace) -> None:
     for unix_s, event in events:
         if options.takeover is None or event.takeover == options.takeover:
-            print(_as_json(unix_s, event) if options.json else " ".join(_as_text(unix_s, event)))
+            print(_as_json(unix_s, event) if options.json else plain(" ".join(_as_text(unix_s, event))))
 
 
 def _as_json(unix_s: float, event: Happening) -> str:
     fields = msgspec.structs.asdict(event)
     del fields["ago_s"]
-    return msgspec.json.encode({"time": round(unix_s, 3), **fields}).decode()
+    return plain_json(msgspec.json.encode({"time": round(unix_s, 3), **fields}).decode())
 
 
 def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
@@ -63,10 +71,10 @@ def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
     if event.gateway:
         yield f"gateway={event.gateway}"
     if event.client:
-        yield f"client={plain(event.identity) if event.identity else event.client[:12]}"
+        yield f"client={event.identity or event.client[:12]}"
     if event.count != 1:
         yield f"count={event.count}"
     if event.takeover:
         yield f"takeover={event.takeover}"
     if event.detail:
-        yield f"({plain(event.detail)})"
+        yield f"({event.detail})"

@@ -17,11 +17,17 @@ class MeshAnswers(msgspec.Struct, frozen=True, kw_only=True):
     silent: tuple[str, ...] = ()
     older: tuple[str, ...] = ()
     not_asked: int = 0
+    invalid: tuple[str, ...] = ()
 
     def gaps(self) -> Iterator[str]:
         """Lines about gateways that may know more."""
-        if self.silent:
-            yield warning(f"no answer in time from {', '.join(self.silent)}: what they know is missing here")
+        if silent := [name for name in self.silent if name not in self.invalid]:
+            yield warning(f"no answer in time from {', '.join(silent)}: this output may be incomplete")
+        if self.invalid:
+            yield warning(
+                f"invalid answer from {', '.join(self.invalid)}: it is left out. "
+                "The event `answer-refused` in this gateway's log gives the reason"
+            )
         if self.older:
             yield warning(
                 f"{', '.join(self.older)} cannot be asked from here before gossipsa is upgraded there"

@@ -103,7 +103,7 @@ def look_out(
     lines = [*_unserved_lines(counts), *_mesh_lines(own, films, counts), *_findings(statuses)]
     lines += _precautions(statuses)
     if silent:
-        text = "no answer in time, or too old to be asked. What they know is missing here"
+        text = "no answer in time, an invalid answer, or an older release. This page may be incomplete"
         lines.append(Line("warning", f"{', '.join(silent)}: {text}"))
     missing = sum(reasons.total() for reasons in counts.values())
     level, title = _title(own, statuses, missing, is_moving=not _stuck(counts), is_whole=not silent)
