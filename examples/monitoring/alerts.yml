@@ -88,7 +88,7 @@ groups:
 
       - alert: GossipsaTrouble
         expr: >
-          sum by (instance, event) (increase(gossipsa_events_total{event=~"address-clash|address-contested|address-failed|client-given-up|client-held|client-lost|clients-left-behind|fence-hit|no-lane|reload-refused|state-write-failed"}[15m])) > 0
+          sum by (instance, event) (increase(gossipsa_events_total{event=~"address-clash|address-contested|address-failed|client-given-up|client-held|client-lost|clients-left-behind|fence-hit|no-lane|reload-refused|send-failed|state-write-failed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reported {{ $labels.event }}"

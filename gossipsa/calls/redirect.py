@@ -34,7 +34,7 @@ import msgspec
 
 from gossipsa.core.effects import SendIke
 from gossipsa.core.settings import TakeoverSettings
-from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import Message, open_message, seal_message
 from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, nat_detection
@@ -69,6 +69,12 @@ def with_endpoints(state: ClientState, *, local: Endpoint, remote: Endpoint) -> 
     """The state of a client as served from `local`, with the client at `remote`."""
     ike_sas = tuple(msgspec.structs.replace(ike_sa, local=local, remote=remote) for ike_sa in state.ike_sas)
     return msgspec.structs.replace(state, ike_sas=ike_sas)
+
+
+class SendRedirect(SendIke, frozen=True):
+    """A request of a takeover. The driver reports for the client whether it could be sent."""
+
+    client: ClientId
 
 
 class Paths(Protocol):

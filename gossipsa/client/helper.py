@@ -31,6 +31,7 @@ from gossipsa.client.waking_clock import WakingTimer, waking_ns
 from gossipsa.daemon.batches import batches
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.hardening import harden_process
+from gossipsa.daemon.send_failures import SendFailures
 from gossipsa.daemon.supervisor import notify_supervisor
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import IpAddress
@@ -102,6 +103,7 @@ class Helper:
         self._error = ""
         """Why nothing is known of any connection."""
         self._said: tuple[str, ...] = ()
+        self._send_failures = SendFailures()
         self._is_status_kept = True
         self._has_named_port = False
 
@@ -258,8 +260,11 @@ class Helper:
                 # The sockets add it for the port that they know.
                 data=due.data if is_marked else NON_ESP_MARKER + due.data,
             )
-        except KernelError:
+        except KernelError as error:
             self._keeper.retry(due, now_ns=waking_ns())
+            self._send_failures.add("pinhole keepalive or ticket", due.destination, error)
+        for report in self._send_failures.take_due(now_s=time.monotonic()):
+            logger.error("%s: %s (packets: %d)", report.event, report.detail, report.count)
 
     def _report(self, error: str) -> None:
         report = ClientReport(

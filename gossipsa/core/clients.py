@@ -400,6 +400,8 @@ class Clients:
             case inputs.AddressesFound(translated=translated):
                 if self._told_addresses.translate_to(translated):
                     self.fitness.means_changed()
+            case inputs.Observed(report=report):
+                self._outbox.do(report)
             case inputs.MeansChanged():
                 self.fitness.means_changed()
             case inputs.PacketLimitReached():

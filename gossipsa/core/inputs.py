@@ -6,6 +6,7 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.effects import Report
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
@@ -53,6 +54,8 @@ class IkeDaemonStarted(Input, frozen=True):
 
     resumed: bool
     """True if it is the same process as before and still holds its clients."""
+    obstacle: str = ""
+    """Why no client of this IKE daemon can fail over, as `Obstacle.because` words it; empty if they can."""
 
 
 class IkeDaemonStopped(Input, frozen=True):
@@ -156,6 +159,18 @@ class AddressesFound(Input, frozen=True):
     addresses: tuple[IpAddress, ...]
     translated: tuple[IpAddress, ...] = ()
     """The local address of each family that is behind a 1:1 NAT."""
+
+
+class HostAddressesListed(Input, frozen=True):
+    """All addresses that the host's interfaces have now."""
+
+    addresses: frozenset[IpAddress]
+
+
+class Observed(Input, frozen=True):
+    """An event of the driver that belongs in the core's history, for `gossipsa events` and `explain`."""
+
+    report: Report
 
 
 class MeshAddressFound(Input, frozen=True):

@@ -12,6 +12,7 @@ from gossipsa.addresses.listening import ListenForClients
 from gossipsa.core.effects import AddressEffect, TakeAddress
 from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
 from gossipsa.core.settings import AddressSettings
+from gossipsa.daemon.counts import Count, Counts
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
@@ -50,7 +51,9 @@ class AddressHolder:
         tell: Callable[[Input], Awaitable[None]],
         packets: ClientPackets | None = None,
         pinned: tuple[IpAddress, ...] = (),
+        counts: Counts | None = None,
     ) -> None:
+        self._counts = counts or Counts()
         self._pinned = pinned
         self._means = means
         self._packets = packets
@@ -149,5 +152,5 @@ class AddressHolder:
                 await trio.sleep_until(started_s + after_s)
                 try:
                     await self._means.announce(address)
-                except GossipsaError:
-                    continue
+                except GossipsaError as error:
+                    self._counts.unsent(Count.ANNOUNCEMENTS_UNSENT, f"the neighbours of {address}", error)

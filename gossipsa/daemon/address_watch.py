@@ -18,6 +18,7 @@ from gossipsa.core.inputs import (
     MeshAddressFound,
 )
 from gossipsa.daemon.address_holder import AddressHolder
+from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.ike_daemon import IkeDaemon
 from gossipsa.daemon.mesh_address import MeshAddress
 from gossipsa.daemon.own_addresses import OwnAddresses
@@ -35,8 +36,14 @@ class AddressWatch:
     """
 
     def __init__(
-        self, configuration: Configuration, ike: IkeDaemon, *, tell: Callable[[Input], Awaitable[None]]
+        self,
+        configuration: Configuration,
+        ike: IkeDaemon,
+        *,
+        tell: Callable[[Input], Awaitable[None]],
+        counts: Counts | None = None,
     ) -> None:
+        self._counts = counts
         mesh = self._advertised = configuration.gateway.mesh_endpoint.address
         self._configuration = configuration
         self._tell = tell
@@ -110,6 +117,7 @@ class AddressWatch:
                 (gateway.mesh_endpoint.address, *gateway.ike_addresses, *gateway.translated_ike_addresses)
             ),
             tell=self._tell,
+            counts=self._counts,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from enum import StrEnum
 
+from gossipsa.daemon.send_failures import SendFailures
+
 
 class Count(StrEnum):
     """Names of the numbers, as metrics show them."""
@@ -30,6 +32,7 @@ class Count(StrEnum):
     IKE_MESSAGES_IGNORED = "ike_messages_ignored"
     IKE_MESSAGES_SENT = "ike_messages_sent"
     IKE_MESSAGES_UNSENT = "ike_messages_unsent"
+    ANNOUNCEMENTS_UNSENT = "announcements_unsent"
     COUNTER_DUMPS = "counter_dumps"
     COUNTER_DUMPS_FAILED = "counter_dumps_failed"
     ADMIN_REQUESTS = "admin_requests"
@@ -37,11 +40,35 @@ class Count(StrEnum):
     LOG_LINES_DROPPED = "log_lines_dropped"
 
 
+_UNSENT = {
+    Count.DATAGRAMS_UNSENT: "mesh datagram",
+    Count.FRAMES_DROPPED: "mesh message",
+    Count.STREAM_CONNECTS_FAILED: "TCP SYN",
+    Count.IKE_PROBES_UNSENT: "liveness probe",
+    Count.IKE_MESSAGES_UNSENT: "IKE message",
+    Count.ANNOUNCEMENTS_UNSENT: "ARP or neighbour announcement",
+}
+
+
 class Counts:
-    """The numbers. Any part of the driver adds to them; metrics read them."""
+    """The numbers. Any part of the driver adds to them; metrics read them.
+
+    Attributes:
+        send_failures: the events for what was counted by `unsent`.
+    """
 
     def __init__(self) -> None:
         self._numbers: Counter[Count] = Counter()
+        self.send_failures = SendFailures()
+
+    def unsent(self, count: Count, route: object, cause: Exception | str, number: int = 1) -> None:
+        """Count packets that this host could not send, and report them as an error event.
+
+        Args:
+            route: the destination, optionally followed by the source.
+        """
+        self.add(count, number)
+        self.send_failures.add(_UNSENT[count], route, cause, number)
 
     def add(self, count: Count, number: int = 1) -> None:
         self._numbers[count] += number

@@ -9,6 +9,9 @@ ERRORS = frozenset(
         # This gateway is out of the mesh: nobody takes its clients over, and it takes nobody's.
         "name-lost",
         "own-identity-refused",
+        # The host could not send a packet.
+        "redirect-unsent",
+        "send-failed",
     }
 )
 WARNINGS = frozenset(

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass
 
+import msgspec
 import trio
 
-from gossipsa.core.effects import SendIke
-from gossipsa.core.inputs import IkeReceived, Input
+from gossipsa.calls.redirect import SendRedirect
+from gossipsa.core.effects import Report, SendIke
+from gossipsa.core.inputs import IkeReceived, Input, Observed
 from gossipsa.daemon.batches import batches
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.send_failures import QUEUE_FULL, describe
 from gossipsa.doors.knock import decode_knock
 from gossipsa.doors.open_doors import Knocked
 from gossipsa.errors import KernelError
+from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
@@ -30,10 +35,33 @@ KNOCKS_A_SECOND_MAX = 1_000
 """Enough for 8,000 own clients, and twice as many copies. The rest costs no more than to be received."""
 
 
-class IkeMessages:
-    """Passes IKE messages between core and kernel."""
+@dataclass(slots=True)
+class _Redirect:
+    sent: Report
+    has_failed: bool = False
 
-    def __init__(self, kernel: Kernel, *, counts: Counts, clock: Callable[[], int] = monotonic_ns) -> None:
+
+class IkeMessages:
+    """Passes IKE messages between core and kernel.
+
+    Args:
+        report: writes an event to the log.
+        tell: takes inputs for the core; may wait.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        *,
+        counts: Counts,
+        clock: Callable[[], int] = monotonic_ns,
+        report: Callable[[Report], None] = lambda _: None,
+        tell: Callable[[Input], Awaitable[None]] | None = None,
+    ) -> None:
+        self._report = report
+        self._tell = tell
+        self._redirects: dict[ClientId, _Redirect] = {}
+        """Redirects of which no request has left the host yet, the oldest first."""
         self._kernel = kernel
         self._clock = clock
         self._second = 0
@@ -47,7 +75,15 @@ class IkeMessages:
         try:
             self._send.send_nowait(effect)
         except trio.WouldBlock:
-            self._counts.add(Count.IKE_MESSAGES_UNSENT)
+            self._counts.unsent(Count.IKE_MESSAGES_UNSENT, _route(effect), QUEUE_FULL)
+
+    def report_when_sent(self, report: Report) -> None:
+        """Hold a client's `redirect-sent` event back until its redirect has left the host."""
+        assert report.client is not None
+        self._redirects.pop(report.client, None)
+        self._redirects[report.client] = _Redirect(report)
+        if len(self._redirects) > _WAITING_MAX:
+            del self._redirects[next(iter(self._redirects))]
 
     async def send_waiting(self) -> None:
         """Send until cancelled."""
@@ -60,10 +96,27 @@ class IkeMessages:
             await self._kernel.send_ike(
                 source=effect.source, destination=effect.destination, data=effect.data
             )
-        except KernelError:
-            self._counts.add(Count.IKE_MESSAGES_UNSENT)
-        else:
-            self._counts.add(Count.IKE_MESSAGES_SENT)
+        except KernelError as error:
+            self._counts.unsent(Count.IKE_MESSAGES_UNSENT, _route(effect), error)
+            await self._report_unsent_redirect(effect, error)
+            return
+        self._counts.add(Count.IKE_MESSAGES_SENT)
+        if (
+            isinstance(effect, SendRedirect)
+            and effect.client in self._redirects
+            # From a service address, an IKE_SA_INIT tests the path before the redirect is sent.
+            and decode_header(effect.data).exchange not in _HANDSHAKES
+        ):
+            self._report(self._redirects.pop(effect.client).sent)
+
+    async def _report_unsent_redirect(self, effect: SendIke, error: KernelError) -> None:
+        redirect = self._redirects.get(effect.client) if isinstance(effect, SendRedirect) else None
+        if redirect is None or redirect.has_failed or self._tell is None:
+            return
+        redirect.has_failed = True
+        detail = f"to {_route(effect)}: {describe(error)}"
+        report = msgspec.structs.replace(redirect.sent, event="redirect-unsent", detail=detail)
+        await self._tell(Observed(report=report))
 
     async def receive(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Pass on what may concern the core, until cancelled."""
@@ -92,6 +145,10 @@ class IkeMessages:
             self._second, self._knocks = second, 0
         self._knocks += 1
         return self._knocks <= KNOCKS_A_SECOND_MAX
+
+
+def _route(effect: SendIke) -> str:
+    return f"{effect.destination} from {effect.source}"
 
 
 def is_of_interest(datagram: IkeDatagram) -> bool:

@@ -11,8 +11,9 @@ import trio
 from gossipsa.core.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.counts import Count, Counts
+from gossipsa.daemon.send_failures import QUEUE_FULL
 from gossipsa.daemon.udp import endpoint_of
-from gossipsa.identifiers import IKE_SPI_BYTES, GatewayName, IpAddress
+from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, GatewayName, IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.liveness import (
     KEY_EXCHANGE_BYTES,
@@ -51,12 +52,14 @@ class IkeProber:
             plain.close()
 
     def ask(self, gateway: GatewayName, address: IpAddress) -> None:
-        """Sends a probe. Never blocks; what cannot be sent is counted, as silence."""
+        """Sends a probe. Never blocks; a probe that cannot be sent is reported, and counts as silence."""
         now_ns = self._clock_ns()
         self._forget_before(now_ns - ANSWER_WAIT_NS)
         plain = self._sockets.get(address.version)
+        destination = Endpoint(address, self._port)
         if plain is None or len(self._open) >= _OPEN_MAX:
-            self._counts.add(Count.IKE_PROBES_UNSENT)
+            cause = OSError(errno.EAFNOSUPPORT, "") if plain is None else QUEUE_FULL
+            self._counts.unsent(Count.IKE_PROBES_UNSENT, destination, cause)
             return
         spi_i = self._entropy(IKE_SPI_BYTES)
         probe = encode_liveness_probe(
@@ -66,8 +69,8 @@ class IkeProber:
         )
         try:
             plain.sendto(self._marker + probe, (str(address), self._port))
-        except OSError:
-            self._counts.add(Count.IKE_PROBES_UNSENT)
+        except OSError as error:
+            self._counts.unsent(Count.IKE_PROBES_UNSENT, destination, error)
             return
         self._open[spi_i] = (gateway, address, now_ns)
         self._counts.add(Count.IKE_PROBES_SENT)

@@ -25,6 +25,7 @@ TEXTS = {
     "ike_messages_unsent": "IKE messages to clients being moved that the host refused to send",
     "ike_probes_answered": "Signs of life from other gateways' IKE daemons",
     "ike_probes_sent": "Questions to other gateways' IKE daemons for a sign of life",
+    "announcements_unsent": "Repeated announcements of service addresses that the host refused to send",
     "ike_probes_unsent": "Questions to other gateways' IKE daemons that the host refused to send",
     "ike_resyncs": "Times that charon was asked for all its clients anew",
     "kernel_dropped_events": "Events of packet limits for which there was no room",

@@ -26,6 +26,11 @@ class Obstacle(StrEnum):
     IN_USE = "in-use"
     OLDER_RELEASE = "older-release"
     NOT_ENCAPSULATED = "not-encapsulated"
+    LIBIPSEC = "kernel-libipsec"
+    NO_HA_PLUGIN = "no-ha-plugin"
+    UNKNOWN_ADDRESS = "unknown-address"
+    BEHIND_NAT = "behind-nat"
+    NOT_CHECKED = "not-checked"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -71,12 +76,17 @@ _SUMMARIES = {
     Obstacle.PPK: "with a post-quantum preshared key (the IKE daemon does not tell what follows from it)",
     Obstacle.NO_CONNECTION: "whose connection other gateways do not have",
     Obstacle.NO_CHILD: "whose child other gateways do not have in that connection",
-    Obstacle.NO_ADDRESS: "of an address family that other gateways do not serve",
+    Obstacle.NO_ADDRESS: "for whose address family the standbys have no usable IKE address",
     Obstacle.SELECTORS: "whose traffic selectors are everything to everything",
     Obstacle.TOO_LONG: "whose state does not fit into an HA message (charon.plugins.ha.buflen)",
     Obstacle.NO_INTERFACE: "whose if_id or mark belongs to no interface of other gateways",
     Obstacle.IN_USE: "whose addresses another connection has there",
     Obstacle.OLDER_RELEASE: "that other gateways are too old to serve",
     Obstacle.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
+    Obstacle.LIBIPSEC: "whose gateway or standby uses charon's kernel-libipsec plugin",
+    Obstacle.NO_HA_PLUGIN: "whose standbys run charon without the ha plugin",
+    Obstacle.UNKNOWN_ADDRESS: "connected to an address that is neither an IKE address nor a service address",
+    Obstacle.BEHIND_NAT: "behind a NAT, with neither a service address nor the client agent",
+    Obstacle.NOT_CHECKED: "whose copies no standby has checked",
     Obstacle.OTHER: "for other reasons",
 }

@@ -5,7 +5,7 @@ Charon itself takes nearly everything that it is told, and only logs what it cou
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NoReturn
 
@@ -33,6 +33,23 @@ class CharonMeans:
     """Of HA messages. It speaks one of them."""
     message_bytes_max: int
     """Of the HA messages that it reads."""
+    plugins: frozenset[str] = frozenset()
+    """Names of its loaded plugins; empty if unknown."""
+
+
+def plugin_obstacle(plugins: Collection[str]) -> str:
+    """Why a charon with these plugins can neither give nor take clients; empty if it can, or is unknown."""
+    if "kernel-libipsec" in plugins:
+        return Obstacle.LIBIPSEC.because(
+            "charon processes ESP in user space, and gossipsa needs the SAs in the kernel; "
+            "set charon.plugins.kernel-libipsec.load = no and restart charon"
+        )
+    if plugins and "ha" not in plugins:
+        return Obstacle.NO_HA_PLUGIN.because(
+            "charon runs without its ha plugin, through which gossipsa exports and imports SAs; "
+            "install it (Debian: libcharon-extra-plugins), run `gossipsa init` and restart charon"
+        )
+    return ""
 
 
 def check_client(state: ClientState, means: CharonMeans) -> None:
@@ -45,6 +62,8 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
     Raises:
         CharonRefusedError: with an `Obstacle`, and what to do about it.
     """
+    if reason := plugin_obstacle(means.plugins):
+        raise CharonRefusedError(reason)
     for sa in state.ike_sas:
         _check_ike_sa(sa, means)
     for child in state.children:
@@ -91,7 +110,11 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
         )
         prf_key_bytes(sa.prf)
     except UnsupportedTransformError as error:
-        _refuse(Obstacle.OTHER, f"gossipsa cannot compute with the algorithms of the IKE_SA: {error}")
+        _refuse(
+            Obstacle.OTHER,
+            f"gossipsa cannot compute with the algorithms of the IKE_SA: {error}; "
+            "use AES or ChaCha20-Poly1305, with HMAC-SHA1 or HMAC-SHA2, in the IKE proposals",
+        )
     lacking = _algorithms(sa) - means.algorithms
     if means.algorithms and lacking:
         _refuse(
