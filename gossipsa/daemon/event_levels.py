@@ -12,6 +12,8 @@ ERRORS = frozenset(
         # The host could not send a packet.
         "redirect-unsent",
         "send-failed",
+        # A bug in gossipsa.
+        "request-failed",
     }
 )
 WARNINGS = frozenset(
@@ -22,6 +24,7 @@ WARNINGS = frozenset(
         "address-failed",
         "addresses-not-kept",
         "adoption-failed",
+        "answer-refused",
         "check-failed",
         "claim-refused",
         "claims-forged",
@@ -90,6 +93,8 @@ _WARNING_ENDINGS = (
 """An event that nobody has listed is told by its name."""
 REPEATED = frozenset(
     {
+        "answer-refused",
+        "request-failed",
         "claim-refused",
         "coordinate-refused",
         "identity-refused",

@@ -84,16 +84,11 @@ class MeshSocket:
         self._counts = counts
 
     def send(self, destination: Endpoint, data: bytes) -> None:
-        """Sends, or drops and counts. Never blocks."""
+        """Send a datagram, or drop it and report why. Never blocks."""
         try:
             self._udp.sendto(data, socket_address(destination, self._udp.family))
-        except (BlockingIOError, socket.gaierror):
-            # No room, or an address of a family that this socket does not speak.
-            self._counts.add(Count.DATAGRAMS_UNSENT)
         except OSError as error:
-            if error.errno in _SOCKET_UNUSABLE:
-                raise
-            self._counts.add(Count.DATAGRAMS_UNSENT)
+            self._counts.unsent(Count.DATAGRAMS_UNSENT, destination, error)
         else:
             self._counts.add(Count.DATAGRAMS_SENT)
 
