@@ -88,6 +88,8 @@ class MeshSocket:
         try:
             self._udp.sendto(data, socket_address(destination, self._udp.family))
         except OSError as error:
+            if error.errno in _SOCKET_UNUSABLE:
+                raise
             self._counts.unsent(Count.DATAGRAMS_UNSENT, destination, error)
         else:
             self._counts.add(Count.DATAGRAMS_SENT)
