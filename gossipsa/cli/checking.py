@@ -7,9 +7,11 @@ import socket
 import sys
 import time
 from collections.abc import Iterator
+from itertools import zip_longest
 
 import msgspec
 
+from gossipsa.architecture import require_supported
 from gossipsa.cli.address_advice import address_complaints, describe_addresses
 from gossipsa.cli.asking import add_config, add_json, print_json
 from gossipsa.config import Configuration, load_configuration
@@ -38,6 +40,8 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
     """When it ends, in Unix seconds."""
     trust_version: int
     warnings: tuple[str, ...]
+    local_ike_addresses: tuple[str, ...] = ()
+    """The host's side of each of `ike_addresses`, which differs behind a NAT."""
 
 
 def add_check(parser: argparse.ArgumentParser) -> None:
@@ -47,6 +51,7 @@ def add_check(parser: argparse.ArgumentParser) -> None:
 
 
 def _check(options: argparse.Namespace) -> None:
+    require_supported()
     configuration = load_configuration(options.config)
     keyring = configuration.keyring(unix_s=int(time.time()))
     own = keyring.own
@@ -58,6 +63,7 @@ def _check(options: argparse.Namespace) -> None:
         zone=own.zone,
         seeds=tuple(map(str, configuration.gateway.seeds)),
         ike_addresses=tuple(map(str, configuration.gateway.ike_addresses)),
+        local_ike_addresses=tuple(map(str, configuration.gateway.local_ike_addresses)),
         service_addresses=tuple(describe_addresses(configuration)),
         serial=own.serial.hex(),
         ends=own.not_after_s,
@@ -78,7 +84,11 @@ def _describe(checked: Checked) -> Iterator[str]:
     days = (checked.ends - int(time.time())) // _DAY_S
     where = f"{checked.configuration}: gateway {checked.gateway} of mesh {checked.mesh}"
     yield f"{where}, {len(checked.seeds)} seeds"
-    yield f"clients reach the IKE daemon at {', '.join(checked.ike_addresses)}"
+    addresses = (
+        public if local in (None, public) else f"{public} (local address {local}, behind a NAT)"
+        for public, local in zip_longest(checked.ike_addresses, checked.local_ike_addresses)
+    )
+    yield f"clients reach the IKE daemon at {', '.join(addresses)}"
     yield from checked.service_addresses
     yield f"identity {checked.serial}: ends {ends}, in {days} days"
     yield f"trust list: version {checked.trust_version}"

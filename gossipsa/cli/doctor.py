@@ -1,10 +1,10 @@
-"""`gossipsa doctor`: what is wrong on this host and in the mesh, with cause and remedy."""
+"""`gossipsa doctor`: reports the faults of this gateway and of the mesh, each with cause and remedy."""
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -12,28 +12,36 @@ from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import alarm, warning
 from gossipsa.config import load_configuration
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError
-from gossipsa.diagnosis.examination import Check, Examination, Finding, problem
+from gossipsa.diagnosis.examination import (
+    OF_GATEWAY,
+    Check,
+    Examination,
+    NotChecked,
+    counted,
+    not_checked,
+    problem,
+)
 from gossipsa.diagnosis.examine import examine
-from gossipsa.diagnosis.mesh_checks import check_mesh, check_paths, compare
+from gossipsa.diagnosis.firewall_rules import list_firewall
+from gossipsa.diagnosis.mesh_diagnosis import Diagnosis as Diagnosis  # noqa: PLC0414
+from gossipsa.diagnosis.mesh_diagnosis import MeshReports, diagnose_alone, diagnose_mesh
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
 
+T = TypeVar("T")
 
-class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """What `gossipsa doctor --json` prints."""
-
-    gateway: str
-    """Empty if nobody could tell."""
-    findings: tuple[Finding, ...]
-    healthy: tuple[Check, ...] = ()
-    """What was looked at, and nothing is wrong with."""
-    compared: tuple[str, ...] = ()
-    """Gateways that told of themselves, this one included."""
+_RECENT_S = 3_600.0
+_ATTEMPTS = 3
+"""The daemon waits 2 s for each gateway. A busy one needs longer, and keeps its result for the next try."""
 
 
 class IllnessError(GossipsaError):
-    """There are problems: for scripts, the command fails."""
+    """There are problems, or required checks could not run. The command then fails."""
+
+
+class _Events(msgspec.Struct):
+    events: tuple[Happening, ...]
 
 
 def add_doctor(parser: argparse.ArgumentParser) -> None:
@@ -45,91 +53,93 @@ def add_doctor(parser: argparse.ArgumentParser) -> None:
 
 def _doctor(options: argparse.Namespace) -> None:
     diagnosis = _diagnose(options)
-    problems = sum(finding.severity == "problem" for finding in diagnosis.findings)
     if options.json:
         print_json(diagnosis)
     else:
         for line in render(diagnosis):
             print(line)
-    if problems:
-        raise IllnessError(f"{problems} problems, {len(diagnosis.findings) - problems} warnings")
+    problems = sum(finding.severity == "problem" for finding in diagnosis.findings)
+    is_incomplete = any(each.required for each in diagnosis.not_checked)
+    if problems or is_incomplete:
+        summary = f"{counted(problems, 'problem')}, {counted(len(diagnosis.findings) - problems, 'warning')}"
+        raise IllnessError(summary + ("; required checks could not run" if is_incomplete else ""))
 
 
 def _diagnose(options: argparse.Namespace) -> Diagnosis:
     try:
         configuration = load_configuration(options.config)
     except ConfigurationError as error:
-        remedy = (
-            "mend it there: examples/gossipsa.toml tells of each setting. `gossipsa init` writes a new one"
-        )
-        return Diagnosis(gateway="", findings=(problem(Check.CONFIGURATION, str(error), remedy),))
-    status, silence = _ask_status(options)
-    examination = examine(configuration, is_running=status is not None)
-    has_charon = bool(examination.digest.charon_version)
-    if status is None:
-        found = (*examination.findings, silence)
+        remedy = "correct the file (examples/gossipsa.toml explains each setting), or run `gossipsa init`"
+        others = (check for check in Check if check is not Check.CONFIGURATION)
         return Diagnosis(
-            gateway="", findings=found, healthy=_healthy(found, has_charon=has_charon, has_mesh=False)
+            gateway="",
+            findings=(problem(Check.CONFIGURATION, str(error), remedy),),
+            not_checked=(not_checked(*others, reason="the configuration cannot be used", required=True),),
         )
-    told = _ask_others(options, status.name)
-    gateways = {status.name: examination.digest, **{name: each.digest for name, each in told.items()}}
-    findings = [*examination.findings, *check_mesh(status)]
-    for name, each in told.items():
-        findings += (msgspec.structs.replace(finding, gateway=name) for finding in each.findings)
-    findings += compare(gateways, own=status.name)
-    findings += check_paths(_recent_events(options))
-    return Diagnosis(
-        gateway=status.name,
-        findings=tuple(dict.fromkeys(findings)),
-        healthy=_healthy(findings, has_charon=has_charon, has_mesh=True),
-        compared=tuple(sorted(gateways)),
+    try:
+        status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
+    except DaemonUnreachableError as error:
+        remedy = (
+            "run `systemctl start gossipsa` as root; if it stops again, `journalctl -u gossipsa` says why"
+        )
+        silence = problem(Check.MESH, f"gossipsa does not run: {error}", remedy)
+        return diagnose_alone(examine(configuration, is_running=False), silence)
+    reports = _ask_mesh(options, status)
+    firewall = None if configuration.xfrm is None else list_firewall()
+    return diagnose_mesh(examine(configuration, is_running=True), reports, firewall=firewall)
+
+
+def _ask_mesh(options: argparse.Namespace, status: GatewayStatus) -> MeshReports:
+    try:
+        examinations, silent, answer = _collect(options, "doctor", Examination, attempts=_ATTEMPTS)
+        statuses, _, _ = _collect(options, "members", GatewayStatus, attempts=1 if silent else _ATTEMPTS)
+        events, _, _ = _collect(options, "events", _Events, attempts=1)
+    except DaemonRefusedError:
+        # The running daemon is older than this command, and cannot ask other gateways.
+        live = [each.name for each in status.members if each.state in ("alive", "suspect")]
+        return MeshReports(status=status, older=[name for name in live if name != status.name])
+    return MeshReports(
+        status=status,
+        examinations=examinations,
+        statuses=statuses,
+        silent=sorted(silent - {status.name}),
+        older=answer.get("older", ()),
+        not_asked=answer.get("not_asked", 0),
+        events=[event for each in events.values() for event in each.events if event.ago_s < _RECENT_S],
     )
 
 
-def _ask_status(options: argparse.Namespace) -> tuple[GatewayStatus | None, Finding]:
-    """The status, or why there is none."""
-    try:
-        return msgspec.convert(ask(options.config, "status"), GatewayStatus), _NOTHING
-    except DaemonUnreachableError as error:
-        remedy = "systemctl start gossipsa; `journalctl -u gossipsa` says why if it does not stay"
-        return None, problem(Check.MESH, f"gossipsa does not run: {error}", remedy)
+def _collect(
+    options: argparse.Namespace, op: str, kind: type[T], *, attempts: int
+) -> tuple[dict[str, T], set[str], dict[str, Any]]:
+    """Ask all gateways. Returns the usable answers, the gateways without one, and the daemon's last reply."""
+    found: dict[str, T] = {}
+    while True:
+        answer = ask(options.config, op)
+        found |= _converted(answer["answers"], kind)
+        silent = {*answer.get("silent", ()), *answer["answers"]} - found.keys()
+        attempts -= 1
+        if not silent or not attempts:
+            return found, silent, answer
 
 
-def _ask_others(options: argparse.Namespace, own: str) -> dict[str, Examination]:
-    """What other gateways tell of themselves, as far as they can be asked."""
-    try:
-        answers = ask(options.config, "doctor")["answers"]
-    except DaemonRefusedError:
-        # The running daemon may be older than this command.
-        return {}
-    return read_examinations(answers, but=own)
+def _converted(answers: dict[str, Any], kind: type[T]) -> dict[str, T]:
+    found = {}
+    for name, answer in answers.items():
+        try:
+            found[name] = msgspec.convert(answer, kind)
+        except msgspec.ValidationError:
+            continue
+    return found
 
 
-def _recent_events(options: argparse.Namespace) -> list[Happening]:
-    """What all gateways reported within the last hour."""
-    try:
-        answers = ask(options.config, "events")["answers"].values()
-    except DaemonRefusedError:
-        return []
-    events = [msgspec.convert(event, Happening) for answer in answers for event in answer["events"]]
-    return [event for event in events if event.ago_s < _RECENT_S]
-
-
-_RECENT_S = 3_600.0
-_NOTHING = problem(Check.MESH, "", "")
-_OF_CHARON = frozenset((Check.CONNECTIONS, Check.SECRETS, Check.CERTIFICATES, Check.POOLS, Check.ALGORITHMS))
-
-
-def _healthy(findings: Iterable[Finding], *, has_charon: bool, has_mesh: bool) -> tuple[Check, ...]:
-    """Of what could not be looked at nobody knows."""
-    known = set(Check) - {finding.check for finding in findings}
-    known -= set() if has_charon else _OF_CHARON
-    known -= set() if has_mesh else {Check.MESH, Check.CLIENTS}
-    return tuple(check for check in Check if check in known)
+def read_examinations(answers: dict[str, Any], *, but: str) -> dict[str, Examination]:
+    """The examinations by gateway, except one gateway's. An answer that cannot be decoded is left out."""
+    return {name: each for name, each in _converted(answers, Examination).items() if name != but}
 
 
 def render(diagnosis: Diagnosis) -> Iterator[str]:
-    """One line for each check without findings, and two for each finding."""
+    """The findings with their remedies, the checks that could not run, and the checks that passed."""
     for finding in sorted(
         diagnosis.findings, key=lambda each: (each.severity, list(Check).index(each.check))
     ):
@@ -137,19 +147,25 @@ def render(diagnosis: Diagnosis) -> Iterator[str]:
         where = f"{finding.gateway}: " if finding.gateway else ""
         yield style(plain(f"{finding.check.value}: {where}{finding.cause}"))
         yield plain(f"    {finding.remedy}")
+    yield from _render_gaps(diagnosis.not_checked)
+    if diagnosis.not_tested:
+        yield f"never tested by doctor: {'; '.join(diagnosis.not_tested)}"
+    if only_here := [check for check in diagnosis.healthy_here if check not in diagnosis.healthy]:
+        yield f"nothing wrong on this gateway alone with: {', '.join(only_here)}"
     if diagnosis.healthy:
         yield f"nothing wrong with: {', '.join(diagnosis.healthy)}"
     if len(diagnosis.compared) > 1:
         yield f"compared: {', '.join(map(plain, diagnosis.compared))}"
 
 
-def read_examinations(answers: dict[str, Any], *, but: str) -> dict[str, Examination]:
-    """By gateway; what a later release says in another way is left out."""
-    found = {}
-    for name, answer in answers.items():
-        try:
-            if name != but:
-                found[name] = msgspec.convert(answer, Examination)
-        except msgspec.ValidationError:
-            continue
-    return found
+def _render_gaps(gaps: tuple[NotChecked, ...]) -> Iterator[str]:
+    """One entry for all gateways that skip the same checks for the same reason."""
+    gateways: dict[NotChecked, list[str]] = {}
+    for gap in sorted(gaps, key=lambda each: not each.required):
+        gateways.setdefault(msgspec.structs.replace(gap, gateway=""), []).append(gap.gateway)
+    for gap, names in gateways.items():
+        checks = "everything" if set(gap.checks) >= set(OF_GATEWAY) else ", ".join(gap.checks)
+        where = f"{', '.join(name or 'this gateway' for name in names)}: " if any(names) else ""
+        yield plain(f"{'NOT CHECKED' if gap.required else 'not checked'}: {checks}: {where}{gap.reason}")
+        if gap.remedy:
+            yield plain(f"    {gap.remedy}")

@@ -1,4 +1,4 @@
-"""Has the daemon look after its own gateway now and then, as `gossipsa doctor` does."""
+"""Runs the checks of `gossipsa doctor` in the daemon: periodically, and when another gateway asks."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ import trio
 
 from gossipsa.config import Configuration
 from gossipsa.core.effects import Report
-from gossipsa.diagnosis.examination import Examination, Finding
+from gossipsa.diagnosis.examination import Examination, Finding, as_warnings
 
 _FIRST_S = 30.0
-"""After a start charon and the mesh have to come together first."""
+"""Gives charon and the mesh time to start."""
 _INTERVAL_S = 600.0
-_FRESH_S = 5.0
+_FRESH_S = 2.0
 
 
 class Examiner:
-    """Keeps the last examination, and reports what is new in it.
+    """Keeps the last examination, and reports its new findings as events.
 
     Args:
-        configuration: what the daemon goes by now.
+        configuration: returns the daemon's current configuration.
     """
 
     def __init__(
@@ -35,11 +35,11 @@ class Examiner:
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """Of the last examination."""
-        return () if self._last is None else self._last.findings
+        """The findings of the last examination, and a warning for required checks that could not run."""
+        return () if self._last is None else (*self._last.findings, *as_warnings(self._last.not_checked))
 
     async def run(self) -> None:
-        """Look again and again until cancelled. With the in-memory kernel there is nothing to be found."""
+        """Examine the gateway periodically until cancelled. Does nothing with the in-memory kernel."""
         if self._configuration().xfrm is None:
             return
         await trio.sleep(_FIRST_S)
@@ -48,23 +48,23 @@ class Examiner:
             await trio.sleep(_INTERVAL_S)
 
     async def examine(self) -> Examination:
-        """Look at this gateway, unless that was done just now."""
+        """Examine this gateway, or return the last result if it is fresh."""
         async with self._looking:
             if self._last is None or trio.current_time() - self._last_s > _FRESH_S:
                 look = partial(_examine, self._configuration())
                 before, self._last = set(self.findings), await trio.to_thread.run_sync(look)
                 self._last_s = trio.current_time()
-                for finding in self._last.findings:
+                for finding in self.findings:
                     if finding not in before:
                         self._report(Report(event="check-failed", detail=_describe(finding)))
             return self._last
 
 
 def _examine(configuration: Configuration) -> Examination:
-    # Not loaded by a daemon that starts, for which others wait.
-    from gossipsa.diagnosis.examine import examine  # noqa: PLC0415
+    # Imported late, to keep the daemon's start short.
+    from gossipsa.diagnosis.examine import examine_safely  # noqa: PLC0415
 
-    return examine(configuration, is_running=True)
+    return examine_safely(configuration, is_running=True)
 
 
 def _describe(finding: Finding) -> str:

@@ -9,16 +9,18 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
+from gossipsa.identifiers import IpAddress
+from gossipsa.strongswan.charon_configuration import CharonConfiguration, Source, read_charon_configuration
 from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.strongswan.pool_listing import Pool as Pool  # noqa: PLC0414
 from gossipsa.strongswan.pool_listing import list_pools
-from gossipsa.strongswan.sa_listing import ListedConnection, connections_in
+from gossipsa.strongswan.sa_listing import ListedConnection, connections_in, ike_sas_in
 from gossipsa.strongswan.vici import ViciCommands, message_of
 from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
 
 VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))
-"""Where distributions have the socket."""
+"""Where distributions put the VICI socket."""
+_HA = "charon.plugins.ha."
 _TIMEOUT_NS = 5 * 10**9
 _SHARED_KEY, _PUBLIC_KEY = "pre-shared key", "public key"
 
@@ -29,7 +31,9 @@ class Certificate:
 
     subject: str
     ends: datetime | None
+    """When it expires, in UTC; None if the certificate could not be parsed."""
     has_private_key: bool
+    issuer: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,10 +50,16 @@ class ConnectionFacts:
     remote_addresses: tuple[str, ...] = ()
     """As configured: addresses, names, networks or %any."""
 
+    @property
+    def is_shunt(self) -> bool:
+        """True if it only passes or drops traffic, and so has no clients."""
+        modes = {child.mode for child in self.listed.children.values()}
+        return bool(modes) and modes <= {"PASS", "DROP"}
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CharonFacts:
-    """One charon."""
+    """A snapshot of one charon."""
 
     vici_path: Path
     version: str
@@ -67,6 +77,27 @@ class CharonFacts:
     """`charon` or `charon-systemd`: also the section of strongswan.conf that it reads first."""
     configuration: CharonConfiguration = field(default_factory=CharonConfiguration)
     """Its files, reduced to the connections that are loaded. `read_charon` leaves this empty."""
+    changed_settings: frozenset[str] = frozenset()
+    """Settings of the `ha` plugin whose file was modified after charon started."""
+
+    @property
+    def has_known_settings(self) -> bool:
+        """True if strongswan.conf was found, and can be the one that this charon has read."""
+        files = self.configuration
+        return files.file is not None and (not self.has_ha or f"{_HA}local" in files.settings)
+
+    @property
+    def unexplained_connections(self) -> tuple[str, ...]:
+        """The loaded connections that none of the files defines."""
+        known = self.configuration.connections
+        return tuple(
+            name for name, each in sorted(self.connections.items()) if name not in known and not each.is_shunt
+        )
+
+    def is_from_ipsec_conf(self, connection: str) -> bool:
+        """True if ipsec.conf defines the connection."""
+        known = self.configuration.connections.get(connection)
+        return known is not None and known.source is Source.IPSEC_CONF
 
     @property
     def all_pools(self) -> tuple[Pool, ...]:
@@ -75,7 +106,7 @@ class CharonFacts:
 
     @property
     def has_ha(self) -> bool:
-        """True if the plugin `ha` runs, which it does only with its settings."""
+        """True if the plugin `ha` is running, which requires its settings."""
         return "ha" in self.plugins
 
 
@@ -90,7 +121,14 @@ def find_charon(paths: Sequence[Path] = VICI_PATHS) -> CharonFacts:
             continue
         loaded = {name: tuple(each.listed.children) for name, each in charon.connections.items()}
         files = read_charon_configuration(daemon=charon.daemon)
-        return replace(charon, configuration=files.reduced_to(loaded, has_stroke="stroke" in charon.plugins))
+        return replace(
+            charon,
+            configuration=files.reduced_to(loaded, has_stroke="stroke" in charon.plugins),
+            # charon creates the socket when it starts, after reading strongswan.conf.
+            changed_settings=frozenset(
+                name for name, file in files.origins.items() if name.startswith(_HA) and _is_newer(file, path)
+            ),
+        )
     raise CharonUnavailableError("; ".join(complaints))
 
 
@@ -105,7 +143,7 @@ async def read_charon(path: Path) -> CharonFacts:
             "list-conns", "list-conn", {}, lambda body: connections.update(_connections(message_of(body)))
         )
         await commands.stream(
-            "list-certs", "list-cert", {}, lambda body: certificates.append(_certificate(message_of(body)))
+            "list-certs", "list-cert", {}, lambda body: certificates.extend(_certificates(message_of(body)))
         )
         pools = subsections(await _ask(commands, "get-pools"))
         algorithms = subsections(await _ask(commands, "get-algorithms"))
@@ -135,6 +173,21 @@ async def read_charon(path: Path) -> CharonFacts:
         commands.close()
 
 
+async def addresses_with_clients(path: Path) -> frozenset[IpAddress]:
+    """The local addresses of charon's IKE_SAs. Raises CharonUnavailableError."""
+    commands = ViciCommands(path, timeout_ns=_TIMEOUT_NS)
+    found: set[IpAddress] = set()
+
+    def note(body: bytes) -> None:
+        found.update(each.local.address for each in ike_sas_in(message_of(body)) if each.local is not None)
+
+    try:
+        await commands.stream("list-sas", "list-sa", {"noblock": "yes"}, note)
+    finally:
+        commands.close()
+    return frozenset(found)
+
+
 async def _ask(commands: ViciCommands, command: str) -> ViciMessage:
     """Send a command that an older charon may not know. The answer is then empty."""
     try:
@@ -152,27 +205,45 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
             end: {text(each, "class") for round_, each in rounds.items() if round_.startswith(end)}
             for end in ("local", "remote")
         }
+        facts = ConnectionFacts(
+            listed=listed,
+            needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
+            needs_private_key=_PUBLIC_KEY in classes["local"],
+            local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
+            reauth_s=_number(sections[name], "reauth_time"),
+            remote_addresses=tuple(remotes) if isinstance(remotes, list) else (),
+        )
         yield (
             name,
-            ConnectionFacts(
-                listed=listed,
-                needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
-                needs_private_key=_PUBLIC_KEY in classes["local"],
-                local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
-                reauth_s=_number(sections[name], "reauth_time"),
-                remote_addresses=tuple(remotes) if isinstance(remotes, list) else (),
-            ),
+            replace(facts, needs_shared_key=False, needs_private_key=False) if facts.is_shunt else facts,
         )
 
 
-def _certificate(message: ViciMessage) -> Certificate:
+def _certificates(message: ViciMessage) -> Iterator[Certificate]:
+    """The X.509 certificate of a list-cert event, which has it only as DER. Raw keys do not expire."""
+    if text(message, "type") != "X509":
+        return
+    # Slow to load, and not needed with preshared keys.
+    from cryptography import x509  # noqa: PLC0415
+
+    has_private_key = text(message, "has_privkey") == "yes"
     try:
-        ends = datetime.strptime(text(message, "not-after"), "%b %d %H:%M:%S %Y")
-    except ValueError:
-        ends = None
-    return Certificate(
-        subject=text(message, "subject"), ends=ends, has_private_key=text(message, "has_privkey") == "yes"
-    )
+        parsed = x509.load_der_x509_certificate(text(message, "data").encode(errors="surrogateescape"))
+        subject, issuer = (
+            ", ".join(part.rfc4514_string() for part in name.rdns) for name in (parsed.subject, parsed.issuer)
+        )
+        ends = parsed.not_valid_after_utc.replace(tzinfo=None)
+    except (ValueError, TypeError, x509.InvalidVersion):
+        yield Certificate(subject="", ends=None, has_private_key=has_private_key)
+    else:
+        yield Certificate(subject=subject, issuer=issuer, ends=ends, has_private_key=has_private_key)
+
+
+def _is_newer(file: Path, other: Path) -> bool:
+    try:
+        return file.stat().st_mtime_ns > other.stat().st_mtime_ns
+    except OSError:
+        return False
 
 
 def _number(section: ViciMessage, key: str) -> int:

@@ -1,14 +1,20 @@
-"""What one gateway finds on itself, and tells the others so that they can compare. No key material."""
+"""The result of examining one gateway, as it is sent to other gateways for comparison. No key material."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 
 import msgspec
 
+_NAMED_MAX = 3
+
 
 class Check(StrEnum):
-    """What is looked at, in the order in which causes come before their effects."""
+    """The subjects of the checks, ordered so that causes come before their effects.
+
+    An older release discards a whole examination if one of its findings has an unknown subject.
+    """
 
     CONFIGURATION = "configuration"
     IDENTITY = "identity"
@@ -23,8 +29,14 @@ class Check(StrEnum):
     CERTIFICATES = "certificates"
     POOLS = "pools"
     ALGORITHMS = "algorithms"
+    FIREWALL = "firewall"
+    """Only the `doctor` command checks it, on its own host. Never part of an examination."""
     MESH = "mesh"
     CLIENTS = "clients"
+
+
+OF_GATEWAY = tuple(each for each in Check if each not in (Check.FIREWALL, Check.MESH, Check.CLIENTS))
+"""The subjects that each gateway examines for itself."""
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,49 +44,140 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
 
     check: Check
     severity: str = "warning"
-    """`problem` for what keeps clients from being served or taken over now; else `warning`."""
+    """`problem` if clients cannot be served or cannot fail over now; otherwise `warning`."""
     gateway: str = ""
-    """Where; empty for the gateway that was examined."""
+    """The gateway concerned; empty for the one that was examined."""
     cause: str
     remedy: str
 
 
+class NotChecked(msgspec.Struct, frozen=True, kw_only=True):
+    """Checks that could not run, wholly or in part."""
+
+    checks: tuple[str, ...]
+    """Values of `Check`, or subjects of a later release."""
+    gateway: str = ""
+    """The gateway concerned; empty for the one that was examined."""
+    reason: str
+    remedy: str = ""
+    required: bool = False
+    """True if there is no telling whether failover works without these checks: `doctor` then fails."""
+
+
 class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
-    """A connection of charon, as far as others have to have the same."""
+    """The parts of a connection that must be the same on other gateways."""
 
     ike_version: str = ""
     children: dict[str, str] = {}
-    """Their modes, by name."""
+    """The mode of each child, by name."""
+    local_identity: str = ""
+    """Empty if charon uses its address, or an older release does not say."""
+    reauth_s: int = 0
 
 
 class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
-    """What has to agree between gateways, or must not."""
+    """The settings that must agree between gateways, or must differ."""
 
     unix_s: float
-    """The date by this host's clock."""
+    """The time by this host's clock."""
     charon_version: str = ""
-    """Empty if no charon answered; then all below is empty too."""
+    """Empty if charon did not answer. Connections, pools and algorithms are then empty too."""
     connections: dict[str, ConnectionDigest] = {}
     pools: dict[str, str] = {}
-    """Networks that addresses are leased from, by the pool's name."""
+    """The network or range of each pool, by name."""
     mtu: int = 0
-    """Of the interface with the mesh's address; 0 if that is not known."""
+    """Of the interface with the mesh address; 0 if unknown."""
     algorithms: tuple[str, ...] = ()
-    """Of those that gossipsa can carry, in charon's words."""
+    """Those that both charon and gossipsa support, by charon's names."""
+    ike_ports: tuple[int, ...] = ()
+    """charon's UDP ports; empty if unknown."""
+    probe_port: int = 0
+    """The port to which this gateway sends liveness probes; 0 if unknown."""
+    service_addresses: tuple[str, ...] = ()
+    """`own` of `[addresses]`."""
+    takes: tuple[str, ...] | None = None
+    """`takes` of `[addresses]`; None if an older release does not say."""
+    linked: dict[str, tuple[str, ...]] = {}
+    has_updown: bool = False
+    """True if a child has an updown script, which may open the firewall for each client."""
+    accepts_first_release: bool = False
+    """True until `authority end-upgrade`."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of one look at a gateway."""
+    """The result of examining one gateway."""
 
     findings: tuple[Finding, ...]
     digest: GatewayDigest
+    checked: tuple[str, ...] | None = None
+    """The checks that ran completely. None if an older release does not say."""
+    not_checked: tuple[NotChecked, ...] = ()
+
+
+Outcome = Finding | NotChecked
+
+
+class Survey:
+    """Collects the outcomes of checks. A subject counts as checked only if it ran and skipped nothing."""
+
+    def __init__(self) -> None:
+        self.findings: list[Finding] = []
+        self.not_checked: list[NotChecked] = []
+        self._ran: set[Check] = set()
+
+    def run(self, checks: Iterable[Check], outcomes: Iterable[Outcome]) -> None:
+        """Record that some checks ran, with their findings and the parts that they had to skip."""
+        self.add(outcomes)
+        self._ran.update(checks)
+
+    def add(self, outcomes: Iterable[Outcome]) -> None:
+        """Record outcomes without counting any subject as checked."""
+        for outcome in outcomes:
+            if isinstance(outcome, Finding):
+                self.findings.append(outcome)
+            else:
+                self.not_checked.append(outcome)
+
+    @property
+    def checked(self) -> tuple[Check, ...]:
+        """The subjects that were checked completely."""
+        skipped = {check for each in self.not_checked for check in each.checks}
+        return tuple(check for check in Check if check in self._ran and check not in skipped)
 
 
 def problem(check: Check, cause: str, remedy: str, *, gateway: str = "") -> Finding:
-    """Something that has to be mended now."""
+    """A fault that keeps clients from being served or from failing over."""
     return Finding(check=check, severity="problem", gateway=gateway, cause=cause, remedy=remedy)
 
 
 def warning(check: Check, cause: str, remedy: str, *, gateway: str = "") -> Finding:
-    """Something that will hurt one day, or perhaps."""
+    """A fault that may cause harm, or will later."""
     return Finding(check=check, gateway=gateway, cause=cause, remedy=remedy)
+
+
+def not_checked(
+    *checks: Check, reason: str, remedy: str = "", required: bool = False, gateway: str = ""
+) -> NotChecked:
+    """Say that checks could not run."""
+    names = tuple(check.value for check in checks)
+    return NotChecked(checks=names, gateway=gateway, reason=reason, remedy=remedy, required=required)
+
+
+def as_warnings(skipped: Iterable[NotChecked]) -> Iterator[Finding]:
+    """The required checks that could not run, for places that show only findings."""
+    for each in skipped:
+        if each.required:
+            cause = f"not checked ({', '.join(each.checks)}): {each.reason}"
+            yield warning(Check(each.checks[0]), cause, each.remedy)
+
+
+def named(names: Iterable[str]) -> str:
+    """The first few names and a count of the others: a gateway may have hundreds of connections."""
+    listed = list(names)
+    more = len(listed) - _NAMED_MAX
+    return f"{', '.join(listed[:_NAMED_MAX])}{f' and {more} more' if more > 0 else ''}"
+
+
+def counted(count: int, noun: str) -> str:
+    """A number with its noun, such as `1 client` or `2 clients`."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"

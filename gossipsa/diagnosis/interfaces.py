@@ -6,7 +6,7 @@ import errno
 import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_address
 from pathlib import Path
 
 import trio
@@ -22,6 +22,7 @@ _ROUTES = Path("/proc/net/route")
 _IPV6_ROUTES = Path("/proc/net/ipv6_route")
 _INTERFACES = Path("/sys/class/net")
 _SHARED = IPv4Address("100.64.0.0")
+_DISCARD_PORT = 9
 _ANSWER_WAIT_S = 5.0
 _NO_ROUTE = frozenset({errno.ENETUNREACH, errno.EHOSTUNREACH, errno.EACCES, errno.EINVAL})
 """No route at all, or one of the kinds unreachable, prohibit and blackhole."""
@@ -45,7 +46,7 @@ class InterfaceAddress:
 
 
 def read_interface_addresses() -> tuple[InterfaceAddress, ...]:
-    """Those that clients and other gateways most likely use first. Raises KernelError."""
+    """The host's addresses, those on an interface with a default route first. Raises KernelError."""
     defaults = _default_interfaces()
     found = []
     for each in read_host_addresses():
@@ -70,7 +71,7 @@ async def _read_interface_ids() -> frozenset[int]:
 
 
 def without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]:
-    """Those to which the host sends nothing. Raises KernelError."""
+    """The addresses to which the host has no usable route. Raises KernelError."""
     return trio.run(_without_route, addresses)
 
 
@@ -84,8 +85,19 @@ async def _without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]
     )
 
 
+def source_address_for(destination: IpAddress) -> IpAddress | None:
+    """The source address of this host's packets to a destination; None without a route. Sends nothing."""
+    try:
+        family = socket.AF_INET if destination.version == 4 else socket.AF_INET6
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((str(destination), _DISCARD_PORT))
+            return ip_address(probe.getsockname()[0])
+    except (OSError, ValueError):
+        return None
+
+
 def mtu_of(interface: str) -> int | None:
-    """None if there is no such interface."""
+    """The MTU of an interface; None if there is no such interface."""
     try:
         return int((_INTERFACES / interface / "mtu").read_text())
     except (OSError, ValueError):

@@ -1,236 +1,153 @@
-"""Judges the mesh: by what this gateway sees of it, and by what the others say of themselves. No IO."""
+"""Checks the mesh and the clients, by the status that the running daemons report. No IO."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from ipaddress import ip_address, ip_network
-from itertools import combinations
+from collections.abc import Iterable, Iterator
 
-from gossipsa.diagnosis.examination import Check, Finding, GatewayDigest, problem, warning
-from gossipsa.identifiers import IpAddress
-from gossipsa.status import GatewayStatus, Happening
+from gossipsa.diagnosis.comparison import compare as compare  # noqa: PLC0414
+from gossipsa.diagnosis.examination import Check, Finding, counted, problem, warning
+from gossipsa.replication.obstacles import summarise
+from gossipsa.status import GatewayStatus, Happening, MemberStatus
 from gossipsa.swim.outputs import Way
-from gossipsa.wire.levels import LEVEL
+from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
 
 _DAY_S = 86_400
 _FEW_DAYS = 30
-_CLOCKS_APART_S = 60.0
-"""A fifth of what the validity of identities forgives."""
-_RENEW = "`gossipsa authority renew`, then `gossipsa renew FILE` on any one gateway; nothing is restarted"
+_REPLICATION_S = 10.0
+"""Far longer than a new client waits for its first copy."""
+_RENEW = "run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway; no restart is needed"
+_PATHS = {Way.DATAGRAMS_OUT: "UDP to it", Way.DATAGRAMS_IN: "UDP from it", Way.STREAM: "TCP"}
 
 
 def check_mesh(status: GatewayStatus) -> Iterator[Finding]:
-    """What a running gateway knows to be wrong."""
+    """Check this gateway's view of the mesh, and its own clients."""
     if status.name_lost:
         yield problem(
             Check.MESH,
-            "another host has this gateway's identity, and this one is out of the mesh",
-            "stop gossipsa on the other host, if that is a clone, and restart it here",
+            "another host uses this gateway's mesh identity, so this gateway is excluded from the mesh",
+            "if the other host is a clone, stop gossipsa there; then restart gossipsa here",
         )
-    yield from _check_ends(status)
-    live = [member for member in status.members if member.state in ("alive", "suspect")]
+    yield from _check_identities(status)
     others = [member for member in status.members if member.name != status.name]
+    live = [member for member in others if member.state in ("alive", "suspect")]
     if not live:
         yield problem(
             Check.MESH,
-            "no other gateway answers: nobody could take this one's clients over",
-            "look at mesh.seeds, and whether UDP and TCP pass to the mesh port both ways",
+            "no other gateway answers, so this gateway's clients cannot fail over",
+            "check mesh.seeds, and that UDP and TCP reach the mesh port in both directions",
         )
-    for member in others:
-        if member.state == "failed" and live:
-            yield warning(
-                Check.MESH,
-                "does not answer",
-                "look whether the host runs, and `gossipsa doctor` there",
-                gateway=member.name,
-            )
-        if len(member.closed) == len(Way):
-            yield warning(
-                Check.MESH,
-                "lives, but nothing passes between it and this gateway: neither keeps copies for the other",
-                f"open UDP and TCP port {member.address.rpartition(':')[2] or 'of the mesh'} both ways; if "
-                "one of the two has IPv4 alone and the other IPv6 alone, give one of them both",
-                gateway=member.name,
-            )
-            continue
-        for way in member.closed:
-            yield warning(
-                Check.MESH,
-                f"lives, but {way} does not pass",
-                f"open UDP and TCP port {member.address.rpartition(':')[2] or 'of the mesh'} both ways",
-                gateway=member.name,
-            )
-        if 0 < member.level < LEVEL and member.state == "alive":
-            yield warning(
-                Check.MESH,
-                "has an older release",
-                "upgrade it before you drain a gateway",
-                gateway=member.name,
-            )
-    yield from _check_clients(status)
+    has_standby = any(len(member.closed) < len(Way) for member in live)
+    for member in others if live else ():
+        yield from _check_member(member, has_standby=has_standby)
+    yield from check_protection(status)
+    yield from _check_own_clients(status)
 
 
-def _check_ends(status: GatewayStatus) -> Iterator[Finding]:
-    """Of identities."""
+def check_protection(status: GatewayStatus, *, gateway: str = "") -> Iterator[Finding]:
+    """Report the clients of a gateway that would not fail over. The status need not list clients."""
+    if status.immovable:
+        yield problem(
+            Check.CLIENTS,
+            summarise(status.immovable),
+            "`gossipsa clients --cannot-be-moved` on that gateway lists them; docs/client-not-carried.md "
+            "explains each reason",
+            gateway=gateway,
+        )
+    if status.copies_since_s.get("0", 0.0) >= _REPLICATION_S:
+        yield problem(
+            Check.CLIENTS,
+            f"some clients have had no usable replica for {status.copies_since_s['0']:.0f} s",
+            "`gossipsa explain CLIENT` shows why each replica cannot be used",
+            gateway=gateway,
+        )
+
+
+def check_upgrade(status: GatewayStatus) -> Iterator[Finding]:
+    """For a mesh that still accepts the first release: advise to stop if no such gateway is left."""
+    members = [member for member in status.members if member.state != "left"]
+    if members and all(member.level > OLDEST_LEVEL for member in members):
+        yield warning(
+            Check.IDENTITY,
+            "no gateway runs the first release, but the mesh still accepts its weaker handshake",
+            "unless you may need to downgrade, run `gossipsa authority end-upgrade`, then "
+            "`gossipsa trust FILE` on any gateway",
+        )
+
+
+def check_paths(events: Iterable[Happening]) -> Iterator[Finding]:
+    """Report paths between gateways on which large packets were lost, by the events of the last hour."""
+    stuck = {(event.own, event.gateway) for event in events if event.event == "stream-stuck"}
+    for own, gateway in sorted(stuck):
+        yield warning(
+            Check.MTU,
+            f"the path to {gateway} drops large packets (path MTU discovery fails), which delays replication",
+            "allow ICMP `fragmentation needed` and `packet too big`, or lower the MTU at both ends",
+            gateway=own,
+        )
+
+
+def _check_member(member: MemberStatus, *, has_standby: bool) -> Iterator[Finding]:
+    if member.state == "failed":
+        remedy = "check that the host is running, and run `gossipsa doctor` there"
+        yield warning(Check.MESH, "does not answer", remedy, gateway=member.name)
+    allow = f"allow UDP and TCP port {member.address.rpartition(':')[2] or 'of the mesh'} in both directions"
+    if len(member.closed) == len(Way):
+        yield (warning if has_standby else problem)(
+            Check.MESH,
+            "is alive, but has no direct path to this gateway: neither replicates the other's clients",
+            f"{allow}; if one gateway has only IPv4 and the other only IPv6, give one of them both",
+            gateway=member.name,
+        )
+        return
+    for way in member.closed:
+        path = next((text for each, text in _PATHS.items() if each.value == way), way)
+        yield warning(Check.MESH, f"is alive, but {path} is blocked", allow, gateway=member.name)
+    if 0 < member.level < LEVEL and member.state == "alive":
+        remedy = "upgrade it before you drain a gateway"
+        yield warning(Check.MESH, "runs an older release", remedy, gateway=member.name)
+
+
+def _check_identities(status: GatewayStatus) -> Iterator[Finding]:
     now_s = status.identity.ends_s - status.identity.ends_in_s
+    if status.identity.refusal and status.identity.ends_in_s > 0:
+        yield problem(
+            Check.IDENTITY,
+            f"the other gateways refuse this gateway's mesh identity ({status.identity.refusal})",
+            "have the authority issue a new one, and restart gossipsa with it",
+        )
     ends = {member.name: member.ends_s for member in status.members if member.state != "left"}
     ends[status.name] = status.identity.ends_s
     for name, ends_s in sorted(ends.items()):
         if not ends_s or ends_s - now_s >= _FEW_DAYS * _DAY_S:
             continue
-        days = (ends_s - now_s) // _DAY_S
-        has_ended = ends_s <= now_s
-        cause = "identity has ended" if has_ended else f"identity ends in {days} days"
-        yield (problem if has_ended else warning)(
+        has_expired = ends_s <= now_s
+        when = "has expired" if has_expired else f"expires in {counted((ends_s - now_s) // _DAY_S, 'day')}"
+        yield (problem if has_expired else warning)(
             Check.IDENTITY,
-            f"{cause}: the mesh then goes on without this gateway",
+            f"the mesh identity {when}: the mesh excludes a gateway whose identity has expired",
             _RENEW,
             gateway="" if name == status.name else name,
         )
 
 
-def _check_clients(status: GatewayStatus) -> Iterator[Finding]:
-    """Why clients could not be taken over, once for each gateway and reason."""
-    reasons: Counter[tuple[str, str]] = Counter()
-    for client in status.clients:
-        if client.role == "owner":
-            reasons.update(client.refusals.items())
+def _check_own_clients(status: GatewayStatus) -> Iterator[Finding]:
+    own = [client for client in status.clients if client.role == "owner"]
+    behind_nat = sum(client.nat == "closed" for client in own)
+    if behind_nat:
+        yield problem(
+            Check.CLIENTS,
+            f"{counted(behind_nat, 'client')} behind a NAT cannot be redirected: most NATs drop packets from "
+            "another gateway's address",
+            "let these clients connect to a service address, or run the client agent on them: "
+            "docs/behind-nat.md",
+        )
+    reasons = Counter(refusal for client in own for refusal in client.refusals.items())
     for (gateway, reason), count in sorted(reasons.items()):
         word, _, particulars = reason.partition(": ")
         yield warning(
             Check.CLIENTS,
-            f"cannot take {count} clients of this gateway over: {particulars or word}",
+            f"cannot take over {counted(count, 'client')} of this gateway: {particulars or word}",
             f"see `{word}` in docs/client-not-carried.md",
             gateway=gateway,
         )
-
-
-def compare(gateways: Mapping[str, GatewayDigest], *, own: str) -> Iterator[Finding]:
-    """What does not agree between gateways. Each finding names the one to be mended."""
-
-    def at(name: str) -> str:
-        return "" if name == own else name
-
-    here_s = gateways[own].unix_s
-    for name, digest in gateways.items():
-        apart_s = digest.unix_s - here_s
-        if abs(apart_s) > _CLOCKS_APART_S:
-            yield warning(
-                Check.CLOCK,
-                f"its clock is {abs(apart_s):.0f} s {'ahead of' if apart_s > 0 else 'behind'} that of {own}",
-                "set the clocks of both by NTP",
-                gateway=at(name),
-            )
-    yield from _compare_mtus({name: digest.mtu for name, digest in gateways.items() if digest.mtu}, own=own)
-    with_charon = {name: digest for name, digest in gateways.items() if digest.charon_version}
-    connections = {name for digest in with_charon.values() for name in digest.connections}
-    algorithms = {name for digest in with_charon.values() for name in digest.algorithms}
-    for name, digest in with_charon.items():
-        for connection in sorted(connections):
-            yield from _compare_connection(connection, name, with_charon, at(name))
-        lacking = sorted(algorithms - set(digest.algorithms)) if digest.algorithms else []
-        if lacking:
-            yield warning(
-                Check.ALGORITHMS,
-                f"charon lacks {', '.join(lacking)}, which others have: clients that use them cannot be "
-                "taken over",
-                "load the same plugins as there (`swanctl --stats`)",
-                gateway=at(name),
-            )
-    yield from _compare_pools(with_charon)
-
-
-def _compare_mtus(mtus: Mapping[str, int], *, own: str) -> Iterator[Finding]:
-    """A client that moves goes on with the packet sizes that it found out at its former gateway."""
-    largest = max(mtus.values(), default=0)
-    for name, mtu in mtus.items():
-        if mtu < largest:
-            others = ", ".join(sorted(other for other in mtus if mtus[other] == largest))
-            yield warning(
-                Check.MTU,
-                f"its interface has an MTU of {mtu}, that of {others} {largest}: large packets of clients "
-                "that move here are fragmented, or lost where ICMP is filtered",
-                "give both the same MTU, or the same MSS on all gateways (charon.plugins.kernel-netlink.mss)",
-                gateway="" if name == own else name,
-            )
-
-
-def check_paths(events: Iterable[Happening]) -> Iterator[Finding]:
-    """Paths between gateways that carried less than both ends believed, within the last hour."""
-    stuck = {(event.own, event.gateway) for event in events if event.event == "stream-stuck"}
-    for own, gateway in sorted(stuck):
-        yield warning(
-            Check.MTU,
-            f"the path to {gateway} carries only shorter packets than both ends believe: copies come late",
-            "let ICMP `fragmentation needed` and `packet too big` pass, or lower the MTU at both ends",
-            gateway=own,
-        )
-
-
-def _compare_connection(
-    connection: str, name: str, gateways: Mapping[str, GatewayDigest], at: str
-) -> Iterator[Finding]:
-    elsewhere = {
-        other: digest.connections[connection]
-        for other, digest in gateways.items()
-        if connection in digest.connections
-    }
-    own = gateways[name].connections.get(connection)
-    if own is None:
-        yield warning(
-            Check.CONNECTIONS,
-            f"has no connection {connection!r}, as {', '.join(sorted(elsewhere))} do: its clients cannot be "
-            "taken "
-            "over here",
-            "load one with the same name and children",
-            gateway=at,
-        )
-        return
-    for child in sorted(
-        {child for each in elsewhere.values() for child in each.children} - own.children.keys()
-    ):
-        yield warning(
-            Check.CONNECTIONS,
-            f"connection {connection!r} has no child {child!r}, which others have: its clients cannot be "
-            "taken over "
-            "here",
-            "give it the same children",
-            gateway=at,
-        )
-
-
-def _compare_pools(gateways: Mapping[str, GatewayDigest]) -> Iterator[Finding]:
-    """Two clients must not get one address."""
-    ranges = [
-        (name, pool, addresses)
-        for name, digest in gateways.items()
-        for pool, text in digest.pools.items()
-        if (addresses := _range(text)) is not None
-    ]
-    for (one, pool, first), (other, other_pool, second) in combinations(ranges, 2):
-        same_family = first[0].version == second[0].version
-        if (
-            one != other
-            and same_family
-            and int(first[0]) <= int(second[1])
-            and int(second[0]) <= int(first[1])
-        ):
-            yield problem(
-                Check.POOLS,
-                f"pool {pool!r} of {one} and {other_pool!r} of {other} have addresses in common, such as "
-                f"{max(first[0], second[0], key=int)}: two clients can get one address",
-                "give each gateway a network of its own",
-            )
-
-
-def _range(text: str) -> tuple[IpAddress, IpAddress] | None:
-    """First and last address of `10.1.0.1-10.1.0.9` or `10.1.0.0/24`."""
-    first, dash, last = text.partition("-")
-    try:
-        if dash:
-            return ip_address(first), ip_address(last)
-        network = ip_network(text, strict=False)
-    except ValueError:
-        return None
-    return network[0], network[-1]

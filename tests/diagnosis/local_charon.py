@@ -38,13 +38,15 @@ needs_charon = pytest.mark.skipif(
 
 
 @contextmanager
-def running_charon(directory: Path, swanctl: str, *, has_ha: bool = True) -> Iterator[Path]:
-    """Starts a charon with these connections. Yields its VICI socket."""
+def running_charon(directory: Path, swanctl: str, *, has_ha: bool = True, more: str = "") -> Iterator[Path]:
+    """Starts a charon with these connections, and `more` in strongswan.conf. Yields its VICI socket."""
     run = directory / "run"
     run.mkdir()
     vici = run / "charon.vici"
     settings = directory / "strongswan.conf"
-    settings.write_text(_SETTINGS.format(plugins=_PLUGINS, socket=vici, ha=_HA if has_ha else ""))
+    settings.write_text(
+        _SETTINGS.format(plugins=_PLUGINS, socket=vici, ha=_HA if has_ha else "") + f"{more}\n"
+    )
     (directory / "swanctl.conf").write_text(swanctl)
     environment = {**os.environ, "STRONGSWAN_CONF": str(settings), "SWANCTL_DIR": str(directory)}
     start = f"mount --bind {run} /run && ip link set lo up && exec {CHARON}"

@@ -1,5 +1,4 @@
-"""A charon that is set up wrongly: a real one, asked by VICI, and facts that it would take long to bring "
-"about."""
+"""Checks of a misconfigured charon: a real one, and facts that are slow to produce with one."""
 
 from __future__ import annotations
 
@@ -72,6 +71,8 @@ def test_many_clients_need_a_table() -> None:
     ("facts", "check", "cause"),
     [
         ({"version": "5.4.0"}, Check.CHARON, "strongSwan 5.4.0 cannot rekey"),
+        ({"version": "5.9.1"}, Check.CHARON, "5.9.1 does not report when a client changes its address"),
+        ({"plugins": frozenset({"ha", "kernel-libipsec"})}, Check.CHARON, "ESP in user space"),
         ({"plugins": frozenset()}, Check.CHARON, "without its plugin `ha`"),
         ({"connections": {}}, Check.CONNECTIONS, "no connection loaded"),
         ({"shared_keys": 0}, Check.SECRETS, "'clients' needs a preshared key"),
@@ -79,12 +80,12 @@ def test_many_clients_need_a_table() -> None:
         (
             {"certificates": (Certificate(subject="CN=gw", ends=NOW, has_private_key=True),)},
             Check.CERTIFICATES,
-            "certificate 'CN=gw' of this gateway ended 2027-01-01",
+            "certificate 'CN=gw' of this gateway expired on 2027-01-01",
         ),
         (
             {"certificates": (Certificate(subject="CN=ca", ends=NOW + timedelta(9), has_private_key=False),)},
             Check.CERTIFICATES,
-            "ends 2027-01-10",
+            "expires on 2027-01-10",
         ),
     ],
 )
@@ -104,6 +105,7 @@ def test_each_fault_is_told_with_its_remedy(facts: dict[str, object], check: Che
             "segment_count is 1, and ike.segment_count of gossipsa.toml says 16",
         ),
         ("local", "127.0.0.9", "ike.ha_remote of gossipsa.toml says 127.0.0.2"),
+        ("remote", "192.0.2.2", "synchronises with another node"),
         ("fifo_interface", "yes", "fifo_interface is on"),
         ("pools.p", "10.99.1.0/24", "charon leases from 10.99.1.0/24, which gossipsa does not know"),
     ],
@@ -124,8 +126,10 @@ def test_running_charon_is_examined(tmp_path: Path) -> None:
     assert settings["charon.plugins.ha.segment_count"] == "16"
     causes = [finding.cause for finding in check_charon(charon, OURS, settings, now=NOW)]
     assert causes == [
-        "connection 'certified' has no child: nothing passes",
+        "connection 'certified' has no child, so it carries no traffic",
         "connection 'certified' needs a preshared key, and charon has none loaded",
-        "connection 'certified' shows a certificate, and charon has no private key loaded",
+        "connection 'certified' uses a certificate, and charon has no private key loaded",
         "connection 'shared' needs a preshared key, and charon has none loaded",
+        "pool 'tiny' of swanctl.conf forgets its leases when charon restarts, and gossipsa cannot reserve "
+        "addresses in it: after a failover, a new client can get the virtual IP of a client that moved",
     ]

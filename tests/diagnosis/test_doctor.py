@@ -24,12 +24,9 @@ def test_each_problem_comes_with_its_remedy_and_fails_the_command(
     problem = next(
         index for index, line in enumerate(lines) if line.startswith("PROBLEM: mesh: gossipsa does not run")
     )
-    assert (
-        lines[problem + 1]
-        == "    systemctl start gossipsa; `journalctl -u gossipsa` says why if it does not stay"
-    )
-    assert lines[-1].startswith("nothing wrong with: configuration, identity, ")
-    assert "connections" not in lines[-1], "no charon was asked"
+    assert lines[problem + 1].startswith("    run `systemctl start gossipsa`")
+    assert lines[-1] == "nothing wrong with: configuration, identity"
+    assert any(line.startswith("not checked: charon, connections, ") for line in lines)
 
     assert main(["doctor", "--config", str(files.configuration), "--json"]) == EXIT_FAILED
     answer = json.loads(capsys.readouterr().out)
@@ -57,8 +54,11 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
 
         await until(know_each_other)
         command = ("doctor", "--json", "--config", str(files[0].configuration))
-        await trio.to_thread.run_sync(main, command)
+        status = await trio.to_thread.run_sync(main, command)
         nursery.cancel_scope.cancel()
     diagnosis = json.loads(capsys.readouterr().out)
     assert diagnosis["compared"] == [each.name for each in files]
     assert "mesh" in diagnosis["healthy"]
+    assert not {"kernel", "charon"} & {*diagnosis["healthy"], *diagnosis["healthy_here"]}
+    assert status == 0
+    assert any("authority end-upgrade" in each["remedy"] for each in diagnosis["findings"])

@@ -63,9 +63,9 @@ def test_gateways_that_agree_have_no_findings() -> None:
 
 def test_what_one_gateway_lacks_is_named_with_that_gateway() -> None:
     ((gateway, cause),) = differences(connections={})
-    assert (gateway, cause[:41]) == ("b", "has no connection 'sales', as a do: its c")
+    assert (gateway, cause[:30]) == ("b", "lacks connection 'sales' of a,")
     ((gateway, cause),) = differences(connections={"sales": SALES, "it": SALES})
-    assert (gateway, cause[:23]) == ("", "has no connection 'it',")
+    assert (gateway, cause[:21]) == ("", "lacks connection 'it'")
     ((gateway, cause),) = differences(connections={"sales": ConnectionDigest()})
     assert (gateway, "has no child 'net'" in cause) == ("b", True)
     ((gateway, cause),) = differences(algorithms=("AES_CBC",))
@@ -112,12 +112,12 @@ def test_mesh_is_judged_by_the_status() -> None:
     )
     status = msgspec.structs.replace(STATUS, members=(ending, failed), clients=(client, client))
     assert [(finding.gateway, finding.cause) for finding in check_mesh(status)] == [
-        ("b", "identity ends in 9 days: the mesh then goes on without this gateway"),
-        ("b", "lives, but stream does not pass"),
+        ("b", "the mesh identity expires in 9 days: the mesh excludes a gateway whose identity has expired"),
+        ("b", "is alive, but TCP is blocked"),
         ("c", "does not answer"),
         (
             "b",
-            "cannot take 2 clients of this gateway over: connection 'sales' of charon has no child named "
+            "cannot take over 2 clients of this gateway: connection 'sales' of charon has no child named "
             "'net'",
         ),
     ]
