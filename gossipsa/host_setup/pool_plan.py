@@ -82,7 +82,7 @@ def plan_pools(plan: Plan, survey: Survey, options: SetupOptions) -> list[Wanted
     remaining = [pool for pool in _in_memory(survey) if pool.connections and pool not in replaced]
     if remaining:
         plan.warnings.append(_proposal(remaining, options, taken=set(pools)))
-    return [*wanted, *_fallback()] if pools else [WITHOUT_MONITOR]
+    return [*wanted, *fallback_settings()] if pools else [WITHOUT_MONITOR]
 
 
 def pool_edits(survey: Survey, pools: Mapping[str, IpNetwork]) -> Iterator[str]:
@@ -117,7 +117,7 @@ def pool_edits(survey: Survey, pools: Mapping[str, IpNetwork]) -> Iterator[str]:
             )
 
 
-def _fallback() -> Iterator[Wanted]:
+def fallback_settings() -> Iterator[Wanted]:
     """The plugin's watchdog opens the whole pool if gossipsa does not. gossipsa sends no heartbeat."""
     yield Wanted(
         f"{HA}.monitor",

@@ -1,10 +1,11 @@
-"""Virtual addresses of clients that moved away: their home's pool must not lease them again.
+"""Tracks the virtual IPs of clients that failed over, so that their home gateway does not lease them again.
 
-Pools in an IKE daemon's memory forget their leases when it restarts. So the owner of a client tells the
-client's home which address it has (`AddressBook`). The home has its IKE daemon keep these addresses
-(`KeptAddresses`), and where that cannot, sees when one is given to somebody else, or was before it was told.
-The owner tells the whole list, anew whenever it changed or the home came back: nothing needs to be
-acknowledged. Of a long list it tells at once only what is added; the whole, the more rarely the longer it is.
+An IKE daemon forgets its in-memory leases when it restarts. So each gateway sends a client's home the
+addresses of the clients that it serves or is trying to take over (`AddressBook`). The home reserves them in
+its IKE daemon (`KeptAddresses`), and reports a clash if one is leased all the same.
+
+The whole list is sent whenever it changes or the home returns, so nothing needs an acknowledgement. Additions
+to a long list are sent at once, and the whole list less often the longer it is.
 """
 
 from __future__ import annotations
@@ -19,11 +20,18 @@ from gossipsa.replication.peer_index import hash_of_identities
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.messages import HeldAddress, HoldAddresses
 from gossipsa.takeover.part import Part, Shared
+from gossipsa.takeover.states import State
 
 ADDRESSES_A_MESSAGE_MAX = 1024
 ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
 _TOLD_AGAIN_NS = 4_000_000
 """For each address of a long list, until the whole is told again: 40 s for ten thousand."""
+_AWAITED = b""
+"""In place of the digest of a client that has not confirmed its takeover. Such an address is reserved, but
+leasing it is no clash: the client may be gone for good."""
+_AWAITED_A_TURN = 2048
+"""How many records are unpacked each second to find the homes of such clients."""
+_CLASHES_MAX = 64
 
 
 class _Home(msgspec.Struct):
@@ -46,6 +54,8 @@ class AddressBook(Part):
         super().__init__(shared)
         self._homes: dict[GatewayName, _Home] = {}
         self._held: dict[GatewayName, dict[IpAddress, bytes]] = {}
+        self._awaited: dict[ClientId, GatewayName] = {}
+        """The homes of clients that we are trying to take over."""
         self._silent_ns: dict[GatewayName, int] = {}
         """Since when those are dead of whom there is a list."""
         self._addresses: frozenset[IpAddress] | None = frozenset()
@@ -58,6 +68,17 @@ class AddressBook(Part):
         if self._addresses is None:
             self._addresses = frozenset[IpAddress]().union(*self._held.values())
         return self._addresses
+
+    def clashes(self) -> tuple[str, ...]:
+        """The virtual IPs that a client of ours shares with another client now; at most 64."""
+        found: dict[str, None] = {}
+        for client, address in self._reported:
+            owned = self._replicator.get(client)
+            if owned is not None and self._holder_of(address, _peer_of(owned.record), client) is not None:
+                found[str(address)] = None
+                if len(found) == _CLASHES_MAX:
+                    break
+        return tuple(found)
 
     def gateway_restarted(self, name: GatewayName) -> None:
         """A new boot tells of those that it has, if any."""
@@ -80,6 +101,7 @@ class AddressBook(Part):
                 self._forget(name)
         self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
         self.finish()
+        self._note_awaited()
         for name, home in self._homes.items():
             if not home.is_current and self._peers.is_alive(name):
                 self._tell_home(name, home, now_ns)
@@ -92,6 +114,7 @@ class AddressBook(Part):
 
     def _note(self, client: ClientId, *, is_here: bool) -> None:
         """A client of another gateway's pools came, changed or went."""
+        self._awaited.pop(client, None)
         if not is_here:
             for home in self._homes.values():
                 if home.held.pop(client, None):
@@ -102,6 +125,29 @@ class AddressBook(Part):
             held = tuple([HeldAddress(address, _peer_of(record)) for address in record.virtual_addresses])
             if home.held.get(client) != held:
                 home.held[client] = held
+                home.added += held
+                home.is_current = False
+
+    def _note_awaited(self) -> None:
+        """Add the clients whose takeover may outlast their home's restart, and drop those given up."""
+        for client in [each for each in self._awaited if self._cases.being_taken(each) is None]:
+            home = self._homes.get(self._awaited.pop(client))
+            if home is not None and client not in self._replicator and home.held.pop(client, None):
+                home.is_current = False
+        new = (
+            kept
+            for case in self._cases.takeovers()
+            if case.client not in self._awaited and not case.attempt.consented
+            if case.state is State.HELD or self._peers.is_alive(case.attempt.owner)
+            if (kept := self._store.peek(case.client)) is not None and kept.virtual_addresses
+        )
+        for kept in islice(new, _AWAITED_A_TURN):
+            record = kept.unpack()
+            self._awaited[record.client] = record.home
+            if record.home not in ("", self._me.gateway):
+                home = self._homes.setdefault(record.home, _Home())
+                held = tuple(HeldAddress(address, _AWAITED) for address in record.virtual_addresses)
+                home.held[record.client] = held
                 home.added += held
                 home.is_current = False
 
@@ -121,7 +167,8 @@ class AddressBook(Part):
     def hear(self, sender: GatewayName, message: HoldAddresses) -> None:
         """A gateway tells what it holds of our addresses."""
         held = {} if message.first else self._held.get(sender, {})
-        held.update((entry.address, entry.peer) for entry in message.held)
+        for entry in message.held:
+            held[entry.address] = entry.peer or held.get(entry.address, _AWAITED)
         while len(held) > ADDRESSES_OF_A_GATEWAY_MAX:
             held.popitem()
         self._forget(sender)
@@ -130,7 +177,7 @@ class AddressBook(Part):
         for entry in message.held:
             for client in self._replicator.index.with_any_address((entry.address,)):
                 owned = self._replicator.get(client)
-                if owned is not None and _peer_of(owned.record) != entry.peer:
+                if owned is not None and entry.peer not in (_AWAITED, _peer_of(owned.record)):
                     self._report(client, entry.address, sender)
 
     def check(self, record: ClientRecord) -> None:
@@ -154,7 +201,7 @@ class AddressBook(Part):
 
     def _holder_of(self, address: IpAddress, peer: bytes, client: ClientId) -> GatewayName | None:
         for name, held in self._held.items():
-            if held.get(address, peer) != peer:
+            if held.get(address, peer) not in (peer, _AWAITED):
                 return name
         for other in self._store.of_address(address):
             if other.client != client and _peer_of(other) != peer:

@@ -1,7 +1,7 @@
-"""Has our IKE daemon keep the addresses of its pools that clients of other gateways have.
+"""Tells the IKE daemon which addresses of its pools are in use at other gateways.
 
-An IKE daemon that starts has forgotten its leases. If its pools can wait for our first word they lease
-nothing before that; so it comes as soon as all gateways in sight had time to tell which addresses they hold.
+An IKE daemon that starts has forgotten its leases. The pools of charon's ha plugin lease nothing before the
+first list, so that list is sent as soon as all reachable gateways have had time to report their addresses.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from gossipsa.identifiers import IpAddress
 
 _MS = 1_000_000
 HEARING_NS = 1_500 * _MS
-"""A gateway tells within a second, and its message travels."""
+"""A gateway reports within a second; the rest is for the network."""
 _HEARING_MAX_NS = 10_000 * _MS
 """Gateways that come into sight one after the other do not keep our pools shut for longer."""
 _REPEAT_NS = 60_000 * _MS
@@ -48,8 +48,8 @@ class KeptAddresses:
             held: addresses of our pools that clients of other gateways have.
         """
         if self._first_ns is None:
-            self._first_ns = now_ns
-            self._came_ns = self._came_ns or now_ns
+            # Clients that we have just released are reported by the gateways that now take them over.
+            self._first_ns = self._came_ns = now_ns
         if self._told is None and now_ns < min(self._came_ns + HEARING_NS, self._first_ns + _HEARING_MAX_NS):
             return
         if (held is not self._told and held != self._told) or now_ns - self._told_ns >= _REPEAT_NS:

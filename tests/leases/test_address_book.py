@@ -18,7 +18,7 @@ from gossipsa.ipsec.security_association import Identity
 from gossipsa.leases.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
 from gossipsa.replication.messages import RecordCopy
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.messages import HoldAddresses
+from gossipsa.takeover.messages import HeldAddress, HoldAddresses
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.planning import OWNER, mesh_with_clients
 from tests.bench.state.planning import TAKER as TAKER_OF_ALL
@@ -86,6 +86,25 @@ def test_address_of_a_moved_client_that_is_leased_again_is_reported() -> None:
 
     home.book.check(record(2, owner=HOME, address=7, peer=b"dave"))
     assert home.clashes() == [(TAKER.gateway, "10.9.0.7")]
+
+
+def test_clash_is_listed_until_one_of_the_clients_is_gone() -> None:
+    home, taker = Side(HOME), Side(TAKER)
+    home.replicator.own(record(2, owner=HOME, address=7, peer=b"dave"))
+    taker.replicator.own(record(1, owner=TAKER, address=7, peer=b"carol"))
+    home.book.hear(TAKER.gateway, *taker.told())
+    assert home.book.clashes() == ("10.9.0.7",)
+    home.book.hear(TAKER.gateway, HoldAddresses(held=(), first=True))
+    assert home.book.clashes() == ()
+
+
+def test_address_of_an_awaited_client_is_reserved_but_no_clash() -> None:
+    home, address = Side(HOME), IPv4Address("10.9.0.7")
+    newcomer = record(2, owner=HOME, address=7, peer=b"dave")
+    home.replicator.own(newcomer)
+    home.book.hear(TAKER.gateway, HoldAddresses(held=(HeldAddress(address, b""),), first=True))
+    home.book.check(newcomer)
+    assert (home.book.held, home.clashes()) == ({address}, [])
 
 
 def test_the_client_itself_may_have_its_address_again() -> None:

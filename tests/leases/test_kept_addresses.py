@@ -37,9 +37,16 @@ def home() -> Home:
 
 
 def test_first_word_waits_until_gateways_have_told_what_they_hold(home: Home) -> None:
+    assert home.looks(at_s=4) == []
     home.kept.gateway_alive(now_ns=5 * _S)
-    assert home.looks(at_s=5.1) == []
+    assert home.looks(at_s=6) == []
     assert home.looks(ONE, at_s=5 + HEARING_NS / _S) == [{ONE}]
+
+
+def test_first_word_waits_for_the_gateways_that_take_over_released_clients(home: Home) -> None:
+    home.kept.gateway_alive(now_ns=1 * _S)
+    assert home.looks(at_s=5) == []
+    assert home.looks(ONE, at_s=7) == [{ONE}]
 
 
 def test_gateways_that_come_one_after_the_other_do_not_keep_the_pools_shut(home: Home) -> None:
