@@ -10,6 +10,7 @@ from gossipsa.cli.asking import add_config
 from gossipsa.errors import GossipsaError
 from gossipsa.ha_guard.attachment import attach, detach
 from gossipsa.ha_guard.protection import inspect_protection
+from gossipsa.ha_guard.sockets import make_exclusive
 from gossipsa.strongswan.settings import HA_PORT
 
 # The guard delays the boot, so each action imports what it needs.
@@ -69,7 +70,6 @@ def _detach(_: argparse.Namespace) -> None:
 
 def _hold(_: argparse.Namespace) -> None:
     from gossipsa.daemon.supervisor import HA_SOCKET_NAME, inherited_sockets
-    from gossipsa.strongswan.ha_socket import make_exclusive
 
     inherited = inherited_sockets(os.environ, pid=os.getpid()).get(HA_SOCKET_NAME)
     if inherited is None:
@@ -84,7 +84,7 @@ def _disable(_: argparse.Namespace) -> None:
     if file := disable_charon_settings():
         print(
             f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
-            "next restarted. Move any pools in charon.plugins.ha.pools elsewhere before then"
+            "next restarted"
         )
 
 

@@ -7,8 +7,6 @@ import os
 import socket
 from collections.abc import Callable, Mapping, MutableMapping
 
-import trio
-
 HA_SOCKET_NAME = "ha"
 _FIRST_DESCRIPTOR = 3
 _DESCRIPTORS_MAX = 16
@@ -66,6 +64,9 @@ async def feed_watchdog(
     Args:
         is_well: whether work went on within so many seconds.
     """
+    # Not at the top: `gossipsa ha-guard hold` uses this module, and charon waits for it at boot.
+    import trio  # noqa: PLC0415
+
     interval_s = watchdog_interval_s(environment, pid=pid)
     if interval_s is None:
         return

@@ -14,6 +14,7 @@ from gossipsa.strongswan.charon_configuration import read_charon_configuration
 from gossipsa.strongswan.configuration_file import find_file
 
 _REMOTE = "charon.plugins.ha.remote"
+_POOLS = "charon.plugins.ha.pools."
 _DAEMONS = ("charon", "charon-systemd")
 
 
@@ -21,8 +22,11 @@ def disable_charon_settings() -> Path | None:
     """Rename the file that `init` wrote so that charon skips it. Return its new name, if there was one.
 
     Raises:
-        GossipsaError: another file also points charon to the port. Nothing was changed.
+        GossipsaError: charon's address pools depend on the link, or another file also points charon to the
+            port. Nothing was changed.
     """
+    for daemon in _DAEMONS:
+        _refuse_pools(daemon)
     enabled, disabled = _files()
     was_enabled = enabled.exists()
     if was_enabled:
@@ -47,6 +51,18 @@ def restore_charon_settings() -> Path | None:
         return None
     _rename(disabled, enabled)
     return enabled
+
+
+def _refuse_pools(daemon: str) -> None:
+    """Pools of the `ha` plugin go away with the link, and new clients would get no virtual IP."""
+    configuration = read_charon_configuration(daemon=daemon)
+    pool = next((name for name in configuration.settings if name.startswith(_POOLS)), None)
+    if pool is not None and _is_loopback(configuration.settings.get(_REMOTE, "")):
+        raise GossipsaError(
+            f"{configuration.origins[pool]} sets {pool}, which stops working without gossipsa. Move the pool "
+            "and its DNS servers back to swanctl.conf or ipsec.conf, delete that setting, then try again "
+            "(docs/strongswan.md#removing-gossipsa)"
+        )
 
 
 def _files() -> tuple[Path, Path]:

@@ -1,8 +1,9 @@
-"""Lists the UDP sockets on a port of this network namespace, with their owners. Source: proc_net(5)."""
+"""Who shares a UDP port of this network namespace, and how to prevent it. Source: proc_net(5), socket(7)."""
 
 from __future__ import annotations
 
 import pwd
+import socket
 import struct
 from dataclasses import dataclass
 from ipaddress import IPv6Address, ip_address
@@ -48,6 +49,12 @@ def udp_sockets(port: int, *, versions: tuple[int, ...] = (4, 6)) -> list[UdpSoc
                 local, remote = _endpoint(fields[_LOCAL]), _endpoint(fields[_REMOTE])
                 found.append(UdpSocket(local=local, remote=remote, uid=int(fields[_UID])))
     return found
+
+
+def make_exclusive(bound: socket.socket) -> None:
+    """Prevent further binds to a socket's address. systemd sets SO_REUSEADDR, which allows them for UDP."""
+    for option in (socket.SO_REUSEADDR, socket.SO_REUSEPORT):
+        bound.setsockopt(socket.SOL_SOCKET, option, 0)
 
 
 def _endpoint(text: str) -> Endpoint:

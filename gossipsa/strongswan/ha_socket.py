@@ -13,6 +13,7 @@ import struct
 
 import trio
 
+from gossipsa.ha_guard.sockets import make_exclusive
 from gossipsa.identifiers import Endpoint
 
 DATAGRAM_BYTES_MAX = 65_535
@@ -22,12 +23,6 @@ BATCH_DATAGRAMS_MAX = 512
 _SO_RCVBUFFORCE = 33
 _SO_RXQ_OVFL = 40
 _OVERFLOW = struct.Struct("=I")
-
-
-def make_exclusive(bound: socket.socket) -> None:
-    """Prevent further binds to a socket's address. systemd sets SO_REUSEADDR, which allows them for UDP."""
-    for option in (socket.SO_REUSEADDR, socket.SO_REUSEPORT):
-        bound.setsockopt(socket.SOL_SOCKET, option, 0)
 
 
 class HaSocket:

@@ -26,22 +26,19 @@ trust_file = "trust"
 """
 
 
-@pytest.mark.lab
-@pytest.mark.long
-@pytest.mark.parametrize("name", systems.chosen())
-def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
+def under_systemd(check: str, configuration: str, name: str, tmp_path: Path) -> dict[str, str]:
+    """Run a check of the directory `systemd` as a service on a system, and return its findings."""
     system = systems.system(name)
     kernel.prepare(system)
     compile_sources(system)
-    FIRST.source()
     authority = MeshAuthority("lab", os.urandom)
     authority.write_trust(tmp_path / "trust")
     key, identity = tmp_path / "gateway.key", tmp_path / "gateway.identity"
     authority.enrol("gateway", site="", zone="", key_file=key, identity_file=identity)
-    (tmp_path / "gossipsa.toml").write_text(CONFIGURATION)
+    (tmp_path / "gossipsa.toml").write_text(configuration)
 
     done = kernel.run_job(
-        ["sh", str(REPOSITORY / "tests/lab/systemd/boot.sh"), str(REPOSITORY), str(tmp_path)],
+        ["sh", str(REPOSITORY / "tests/lab/systemd/boot.sh"), str(REPOSITORY), str(tmp_path), check],
         results=tmp_path,
         directory=REPOSITORY,
         environment={"PYTHON": system.python},
@@ -50,7 +47,15 @@ def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
     )
     log = tmp_path / "check.log"
     print(done.console, log.read_text() if log.exists() else "no check was made", sep="\n")
-    findings = dict(line.split(" ", 1) for line in (tmp_path / "findings").read_text().splitlines())
+    return dict(line.split(" ", 1) for line in (tmp_path / "findings").read_text().splitlines())
+
+
+@pytest.mark.lab
+@pytest.mark.long
+@pytest.mark.parametrize("name", systems.chosen())
+def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
+    FIRST.source()
+    findings = under_systemd("check.sh", CONFIGURATION, name, tmp_path)
 
     assert findings == {
         "started-by-message": "inactive",

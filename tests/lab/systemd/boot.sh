@@ -1,12 +1,14 @@
 #!/bin/sh
-# Runs systemd with the units of examples/ in namespaces of its own, and check.sh as one of its services.
-# Arguments: the repository, the directory of the gateway's files, which gets the findings.
+# Runs systemd with the units of examples/ in namespaces of its own, and a check as one of its services.
+# Arguments: the repository; the directory of the gateway's files, which gets the findings; and the check, by default
+# check.sh.
 set -e
 if [ $$ != 1 ]; then
     unshare --pid --fork --mount --cgroup --mount-proc --kill-child sh "$0" "$@"
     exit
 fi
-repository=$1 gateway=$2 units=/etc/systemd/system
+repository=$1 gateway=$2 units=/etc/systemd/system check=${3:-check.sh}
+case $check in *.py) interpreter="$PYTHON -u" ;; *) interpreter=/bin/sh ;; esac
 
 keep() { # a copy of a directory that can be written
     mkdir -p "$LAB_SCRATCH/kept" && cp -a "$@" "$LAB_SCRATCH/kept/"
@@ -15,12 +17,14 @@ keep /etc/passwd /etc/group /etc/nsswitch.conf /etc/alternatives /etc/ld.so.cach
 mount -t tmpfs etc /etc && cp -a "$LAB_SCRATCH"/kept/. /etc/
 mount -t tmpfs var /var && mkdir -p /var/lib /var/log
 mount -t tmpfs bin /usr/local/bin && mkdir /usr/local/bin/lab
-cp -r "$repository/gossipsa" "$repository/tests/lab/systemd/check.sh" /usr/local/bin/lab/
+# With their times, so that the compiled files stay valid.
+cp -r --preserve=timestamps "$repository/gossipsa" "$repository"/tests/lab/systemd/* /usr/local/bin/lab/
 cat > /usr/local/bin/gossipsa <<END
 #!/bin/sh
 PYTHONPATH=/usr/local/bin/lab exec $PYTHON -m gossipsa "\$@"
 END
-mkdir /usr/local/bin/first && cp -r "$repository/out/releases/2b13500/gossipsa" /usr/local/bin/first/
+first=$repository/out/releases/2b13500/gossipsa
+mkdir /usr/local/bin/first && if [ -d "$first" ]; then cp -r "$first" /usr/local/bin/first/; fi
 cat > /usr/local/bin/gossipsa-first <<END
 #!$PYTHON
 import sys
@@ -52,7 +56,7 @@ DefaultDependencies=no
 [Service]
 Type=oneshot
 Environment=PATH=$PATH
-ExecStart=/bin/sh /usr/local/bin/lab/check.sh $gateway
+ExecStart=$interpreter /usr/local/bin/lab/$check $gateway
 ExecStopPost=/bin/systemctl exit --force --force
 StandardOutput=file:$gateway/check.log
 StandardError=inherit
