@@ -76,6 +76,8 @@ class EffectDispatch:
             match effect:
                 case SendDatagram(destination=destination, data=data):
                     self._mesh.send(destination, data)
+                case Report(event="redirect-sent"):
+                    self._ike_messages.report_when_sent(effect)
                 # Of clients that move, several times each.
                 case Report():
                     self._report(effect)

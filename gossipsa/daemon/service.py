@@ -128,16 +128,20 @@ class Service:
         limits = StreamLimits(connections_max=2 * configuration.gateway.swim.members_max + 16)
         self._listener = StreamListener(tcp, limits=limits, counts=counts, report=log.report)
         self._streams = StreamSender(limits=SenderLimits(), counts=counts, report=log.report)
-        self._single_frames = SingleFrames(counts=counts)
+        self._single_frames = SingleFrames(counts=counts, report=log.report)
         self._prober = IkeProber(
             port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=counts
         )
         resources.callback(self._prober.close)
-        self._addresses = AddressWatch(configuration, ike, tell=self._tell)
-        self._ike_messages = IkeMessages(kernel, counts=counts)
+        self._addresses = AddressWatch(configuration, ike, tell=self._tell, counts=counts)
+        self._ike_messages = IkeMessages(kernel, counts=counts, report=log.report, tell=self._tell)
         self._build_installer(configuration)
         self._questions = MeshQuestions(
-            self.gateway.inspection, status=self._status, tell=self._tell, examine=self._examiner.examine
+            self.gateway.inspection,
+            status=self._status,
+            tell=self._tell,
+            examine=self._examiner.examine,
+            report=log.report,
         )
         dispatch = EffectDispatch(
             mesh=self._mesh,
@@ -177,7 +181,9 @@ class Service:
             questions=self._questions,
             address=self._addresses.ask,
         )
-        self._admin = AdminServer(configuration.admin_socket, AdminRequests(actions, counts=counts))
+        self._admin = AdminServer(
+            configuration.admin_socket, AdminRequests(actions, counts=counts, report=log.report)
+        )
         resources.callback(self._admin.close)
 
     def _build_installer(self, configuration: Configuration) -> None:
@@ -230,6 +236,7 @@ class Service:
                 self._ike_messages.receive,
                 self._prober.run,
                 self._counters.run,
+                self._counts.send_failures.run,
                 self._follow_limits,
                 self._follow_ike_daemon,
             ):
@@ -378,7 +385,7 @@ class Service:
 
     async def _serve_metrics_at(self, listen: Endpoint) -> None:
         try:
-            await serve_metrics(listen, self._metrics)
+            await serve_metrics(listen, self._metrics, report=self._log.report)
         except MetricsUnavailableError as error:
             self._log.report(Report(event="metrics-failed", detail=str(error)))
 
