@@ -67,7 +67,7 @@ class Identity(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class IkeSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
-    """One IKE_SA. Keys are not stored: they follow from nonces and secrets (RFC 7296 section 2.14, 2.18)."""
+    """One IKE_SA. Keys are not stored: they are derived from nonces and secrets (RFC 7296 section 2.14)."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 27}
 
@@ -88,6 +88,8 @@ class IkeSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False
     old_sk_d: Secret | None = None
     """SK_d of the predecessor, if this SA came from a rekey."""
     old_prf: U16 | None = None
+    """PRF of the predecessor. As in charon, it computes SKEYSEED and also expands it into the keys. RFC 7296
+    section 2.18 specifies the new PRF for the expansion."""
     authentication: U16 = 0
     """IKEv2 Authentication Method (RFC 7296 section 3.8), 0 if unknown."""
     local: Endpoint
