@@ -247,7 +247,9 @@ def open_ike_daemon(
             # systemd only binds. A connected socket accepts datagrams from charon's address alone.
             remote = configuration.charon.ha_remote
             ha_socket.connect((str(remote.address), remote.port))
-        return Charon.open(configuration.charon, inherited=ha_socket)
+        return Charon.open(
+            configuration.charon, inherited=ha_socket, needs_kernel_sas=configuration.xfrm is not None
+        )
     except OSError as error:
         raise ConfigurationError(
             f"{configuration.file}: ike.ha_local: {configuration.charon.ha_local}: {error.strerror}"

@@ -46,17 +46,24 @@ class Charon:
     """The charon beside us. Build with `open`, then `run`."""
 
     def __init__(
-        self, settings: CharonSettings, ha_socket: HaSocket, *, limits: TableLimits | None = None
+        self,
+        settings: CharonSettings,
+        ha_socket: HaSocket,
+        *,
+        limits: TableLimits | None = None,
+        needs_kernel_sas: bool = False,
     ) -> None:
         self._settings = settings
         self._socket = ha_socket
         self._table = ClientTable(limits=limits)
-        self._follower = CharonFollower(settings, ha_socket, self._table)
+        self._follower = CharonFollower(settings, ha_socket, self._table, needs_kernel_sas=needs_kernel_sas)
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
         self._passive: set[ClientId] = set()
         """Those that were imported, and are yet to be activated."""
-        self._pools = AddressPools(self._follower, settings.address_pools)
+        self._pools = AddressPools(
+            self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
+        )
 
     @classmethod
     def open(
@@ -65,11 +72,13 @@ class Charon:
         *,
         inherited: socket.socket | None = None,
         limits: TableLimits | None = None,
+        needs_kernel_sas: bool = False,
     ) -> Charon:
         """Open the HA socket, so that nothing is lost from here on.
 
         Args:
             inherited: an HA socket bound and connected by a supervisor; None to open one as the settings say.
+            needs_kernel_sas: the caller manages SAs in the kernel, so ESP in user space is an obstacle.
 
         Raises:
             OSError: the socket cannot be opened.
@@ -81,7 +90,7 @@ class Charon:
             ha_socket = HaSocket.open(
                 local=settings.ha_local, remote=settings.ha_remote, receive_buffer_bytes=size
             )
-        return cls(settings, ha_socket, limits=limits)
+        return cls(settings, ha_socket, limits=limits, needs_kernel_sas=needs_kernel_sas)
 
     @property
     def counters(self) -> dict[str, int]:
@@ -107,7 +116,9 @@ class Charon:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled; survives its restarts, and closes the HA socket in the end."""
         try:
-            await self._follower.run(task_status=task_status)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._pools.run)
+                await self._follower.run(task_status=task_status)
         finally:
             self._socket.close()
 
@@ -354,6 +365,7 @@ class Charon:
         return CharonMeans(
             connections=connections,
             algorithms=session.algorithms,
+            plugins=session.plugins,
             formats=session.wire_formats,
             message_bytes_max=self._settings.ha_message_bytes_max,
         )
@@ -387,6 +399,7 @@ class Charon:
         if not activations:
             return {}
         try:
+            await self._pools.before_activation()
             session = self._follower.session
             return await self._activator.activate(
                 activations,

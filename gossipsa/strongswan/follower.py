@@ -56,6 +56,7 @@ from gossipsa.strongswan.sa_listing import (
 from gossipsa.strongswan.sa_translation import uncarried_child
 from gossipsa.strongswan.segments import SEGMENTS_MAX
 from gossipsa.strongswan.settings import CharonSettings
+from gossipsa.strongswan.suitability import plugin_obstacle
 from gossipsa.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.strongswan.vici_codec import ViciMessage, text
 
@@ -114,6 +115,8 @@ class Session:
     """When these were listed, by trio's clock."""
     algorithms: frozenset[str]
     """Of its plugins, as far as it tells."""
+    plugins: frozenset[str] = frozenset()
+    """Names of charon's loaded plugins, without kernel-libipsec if SAs need not be in the kernel."""
     has_named_segments: bool = False
     """True if charon, or its settings, told how many segments it has."""
     silence: IkeDaemonError | None = None
@@ -137,7 +140,15 @@ class CharonFollower:
         counters: what went wrong, by name.
     """
 
-    def __init__(self, settings: CharonSettings, ha_socket: HaSocket, table: ClientTable) -> None:
+    def __init__(
+        self,
+        settings: CharonSettings,
+        ha_socket: HaSocket,
+        table: ClientTable,
+        *,
+        needs_kernel_sas: bool = False,
+    ) -> None:
+        self._harmless_plugins = frozenset(() if needs_kernel_sas else ("kernel-libipsec",))
         self._settings = settings
         self._socket = ha_socket
         self.table = table
@@ -433,7 +444,8 @@ class CharonFollower:
         is_first = self._last_life is None
         resumed = await listing.ike_sa_count() > 0 if is_first else life == self._last_life
         algorithms = await listing.algorithms()
-        self.peer.expect(uid=user_behind(events.socket), plugins=await listing.plugins())
+        plugins = frozenset(await listing.plugins()) - self._harmless_plugins
+        self.peer.expect(uid=user_behind(events.socket), plugins=plugins)
         if refusal := self.peer.refusal():
             logger.warning("the HA link is not used, so no client can fail over: %s", refusal)
         self.sender.is_heard = True
@@ -457,10 +469,11 @@ class CharonFollower:
             wire_formats=wire_formats,
             began_s=trio.current_time(),
             algorithms=algorithms,
+            plugins=plugins,
             has_named_segments=read_settings().get(_SEGMENT_COUNT) == str(self.segment_count),
         )
         logger.info("charon %s is up", release)
-        self.outbox.put(IkeDaemonStarted(resumed=resumed))
+        self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
         self._has_session.set()
 
     def _stopped(self, error: Exception) -> None:

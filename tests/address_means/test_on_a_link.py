@@ -97,6 +97,15 @@ async def test_inside_neighbours_are_told_of_an_ipv6_address(link, host):
 
 
 @inside
+async def test_inside_an_address_that_cannot_be_announced_is_removed(link, host):
+    ip("link", "set", "near", "down")
+    for method in (Lan(host, interface="near"), Route(host, interface="near", protocol=99, table=254)):
+        with pytest.raises(KernelError):
+            await method.take(SERVICE, EPOCH)
+        assert str(SERVICE) not in ip("address")
+
+
+@inside
 async def test_inside_an_address_of_no_network_here_needs_an_interface(link, host):
     with pytest.raises(KernelError, match="name it in"):
         await Lan(host, interface="").take(ip_address("198.51.100.1"), EPOCH)
