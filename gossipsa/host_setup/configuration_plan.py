@@ -86,13 +86,13 @@ def plan_configuration(plan: Plan, survey: Survey, options: SetupOptions) -> Con
         editor.set("gateway", "listen", str(options.listen), "The mesh port, UDP and TCP.")
     if options.advertise is not None:
         editor.set("gateway", "advertise", str(options.advertise), "Other gateways reach this one here.")
+    _own_addresses(editor, survey, options)
     before = editor.load()
     _service_addresses(plan, editor, before, options)
     if before.charon is not None:
         _follow_charon(plan, editor, before.charon, survey, options)
     elif options.pools or options.vici:
         raise ConfigurationError(f'--pool and --vici need charon, but {options.config} has ike = "none"')
-    _own_addresses(editor, survey)
     plan.files.append(planned)
     return editor.load()
 
@@ -116,8 +116,7 @@ def _start_file(plan: Plan, editor: _Editor, survey: Survey, options: SetupOptio
         editor.set("ike", "addresses", [str(accepting)], "charon's connections accept clients here.")
         plan.warnings.append(
             f"charon accepts clients at {accepting}, an additional address of its interface. If a cluster "
-            f"manager moves that address between hosts, delete `[ike] addresses` from {options.config}, and "
-            f"run: {options.command} --service-address {accepting}"
+            f"manager moves that address between hosts, run: {options.command} --service-address {accepting}"
         )
     is_private = any(each.address == listen.address and each.is_private for each in survey.addresses)
     if is_private and options.advertise is None:
@@ -247,12 +246,13 @@ def _agree(plan: Plan, editor: _Editor, key: str, name: str, value: int | str, *
         )
 
 
-def _own_addresses(editor: _Editor, survey: Survey) -> None:
+def _own_addresses(editor: _Editor, survey: Survey, options: SetupOptions) -> None:
     """Make sure that no address that moves between hosts serves as this gateway's own."""
     planned = editor.load()
     service = planned.gateway.addresses
     # A wider network in `takes` may contain the gateways' own addresses as well.
-    floating = {*service.own, *(each[0] for each in service.takes if each.num_addresses == 1)}
+    floating = {each[0] for each in (*service.takes, *options.standby_for) if each.num_addresses == 1}
+    floating.update(service.own, options.service_addresses, (linked for _, linked in options.linked))
     floating.update(address for each in planned.address_means.linked.values() for address in each)
     if survey.keepalived.is_in_use:
         floating.update(each.address for each in survey.keepalived.addresses)

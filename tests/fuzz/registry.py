@@ -10,6 +10,7 @@ from tests.fuzz import (
     enrolment_targets,
     ike_targets,
     mesh_targets,
+    setup_targets,
     ticket_targets,
     trust_targets,
 )
@@ -25,6 +26,7 @@ def all_targets() -> dict[str, Target]:
         ike_targets,
         daemon_targets,
         enrolment_targets,
+        setup_targets,
         client_targets,
         ticket_targets,
     ):

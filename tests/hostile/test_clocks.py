@@ -30,6 +30,7 @@ MAY_ASK_FOR_THE_DATE = {
     "cli/times.py": "when something was, for those who look at it",
     "cli/join.py": "whether the identity in a token is valid",
     "diagnosis/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
+    "host_setup/survey.py": "whether charon started before its settings were written",
     "cli/issuing.py": "from when to when an identity is valid",
     "cli/checking.py": "whether an identity is valid",
     "daemon/reload.py": "whether identities are valid",

@@ -1,0 +1,65 @@
+"""What `gossipsa init` reads and edits: the operator's files and options."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterator
+
+from gossipsa.errors import ConfigurationError
+from gossipsa.host_setup.keepalived import read_addresses
+from gossipsa.host_setup.plan import read_if_present
+from gossipsa.host_setup.pool_plan import parse_pool
+from gossipsa.host_setup.settings_edit import set_setting
+from gossipsa.host_setup.toml_edit import set_key
+from tests.fuzz.memory_files import directory
+from tests.fuzz.target import Syntax, Target, name_of
+
+_BYTES_MAX = 4096
+
+
+def targets() -> Iterator[Target]:
+    yield Target(
+        name="keepalived-conf",
+        run=_keepalived,
+        refuses=(),
+        seeds=(
+            b"$A=192.0.2.1\nvrrp_instance a { ! c\n @a interface e\n virtual_ipaddress { ${A}/24 dev f }\n}",
+        ),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(read_addresses),),
+        syntax=Syntax.TEXT,
+        growth=400,
+    )
+    yield Target(
+        name="edited-file",
+        run=_edit,
+        refuses=(ConfigurationError, tomllib.TOMLDecodeError, RecursionError),
+        seeds=(b'[a]\nb = [ # c\n "d",\n] # e\n#f = 1\n[g]\nh = { i = """j\n""" }\n',),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(read_if_present),),
+        syntax=Syntax.TEXT,
+        growth=800,
+    )
+    yield Target(
+        name="pool-option",
+        run=lambda data: parse_pool(data.decode(errors="replace")),
+        refuses=(ValueError,),
+        seeds=(b"staff=10.99.1.0/24", b"a-6=fd00::/112"),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(parse_pool),),
+        syntax=Syntax.TEXT,
+    )
+
+
+def _keepalived(data: bytes) -> object:
+    file = directory() / "keepalived.conf"
+    # A mutated include could name any file of this host.
+    file.write_bytes(data.replace(b"include", b"exclude"))
+    return read_addresses(file, config_id="a", unreadable=[])
+
+
+def _edit(data: bytes) -> object:
+    file = directory() / "edited"
+    file.write_bytes(data)
+    text = read_if_present(file) or ""
+    return set_setting(text, "a.b.c", "d"), set_key(text, "a", "b", ["x"]), set_key(text, "a", "f", 2)
