@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.config import Configuration
-from gossipsa.strongswan.configuration_file import strongswan_setting
+from gossipsa.strongswan.configuration_file import is_enabled, strongswan_setting
 
 ROAM_EVENTS = "charon.plugins.kernel-netlink.roam_events"
-_NO = ("no", "false", "disabled", "0")
 
 
 def describe_addresses(configuration: Configuration) -> Iterator[str]:
@@ -26,7 +25,9 @@ def address_complaints(configuration: Configuration) -> Iterator[str]:
     if not settings.has_any or configuration.charon is None:
         return
     try:
-        follows = (strongswan_setting(ROAM_EVENTS) or "yes").lower() not in _NO
+        # `check` does not ask which daemon runs. charon-systemd reads its own section first.
+        value = strongswan_setting(ROAM_EVENTS.replace("charon", "charon-systemd", 1))
+        follows = is_enabled(value or strongswan_setting(ROAM_EVENTS), default=True)
     except OSError as error:
         yield f"cannot find out whether {ROAM_EVENTS} is `no`: {error.filename}: {error.strerror}"
         return

@@ -30,4 +30,7 @@ def test_clients_of_a_dead_gateway_go_on_elsewhere(findings: Findings) -> None:
 
 
 def test_doctor_finds_no_problem_where_there_is_none(findings: Findings) -> None:
-    assert [finding for finding in findings["doctor"] if finding["severity"] == "problem"] == []
+    diagnosis = findings["doctor"]
+    assert [finding for finding in diagnosis["findings"] if finding["severity"] == "problem"] == []
+    assert [gap for gap in diagnosis["not_checked"] if gap["required"]] == []
+    assert {"charon", "connections", "mesh"} <= set(diagnosis["healthy"])

@@ -25,7 +25,7 @@ def mesh_enrolled(results: Path) -> dict[str, Any]:
     commands = _Commands()
     with (
         mock.patch.object(laboratory, "write_configurations", commands.enrol),
-        Laboratory(results, clients=_CLIENTS) as lab,
+        Laboratory(results, clients=_CLIENTS, has_ha_pools=True) as lab,
     ):
         lab.start_gateways()
         started_s = time.monotonic()
@@ -76,13 +76,13 @@ class _Commands:
             written[gateway.name] = config
         return written
 
-    def examine(self, name: str, scratch: Path) -> list[dict[str, str]]:
-        """What `gossipsa doctor` finds on a gateway whose mesh is well."""
+    def examine(self, name: str, scratch: Path) -> dict[str, Any]:
+        """The output of `gossipsa doctor --json` on a gateway."""
         config = scratch / f"gossipsa-{name}" / "gossipsa.toml"
         self._environment = {"STRONGSWAN_CONF": str(scratch / f"charon-{name}" / "strongswan.conf")}
         printed, _said = self._type(name, "doctor", "--json", "--config", config, may_fail=True)
-        findings: list[dict[str, str]] = json.loads(printed)["findings"]
-        return findings
+        diagnosis: dict[str, Any] = json.loads(printed)
+        return diagnosis
 
     def _type(self, host: str | None, *arguments: str | Path, may_fail: bool = False) -> tuple[str, str]:
         """Returns what was printed, and what was said beside it. Without a host, it is typed elsewhere."""
