@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
 import msgspec
@@ -16,6 +16,7 @@ from gossipsa.diagnosis.examination import (
     OF_GATEWAY,
     Check,
     Examination,
+    Finding,
     NotChecked,
     counted,
     not_checked,
@@ -30,6 +31,7 @@ from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
 
 T = TypeVar("T")
+_Outcome = TypeVar("_Outcome", Finding, NotChecked)
 
 _RECENT_S = 3_600.0
 _ATTEMPTS = 3
@@ -140,11 +142,9 @@ def read_examinations(answers: dict[str, Any], *, but: str) -> dict[str, Examina
 
 def render(diagnosis: Diagnosis) -> Iterator[str]:
     """The findings with their remedies, the checks that could not run, and the checks that passed."""
-    for finding in sorted(
-        diagnosis.findings, key=lambda each: (each.severity, list(Check).index(each.check))
-    ):
+    findings = sorted(diagnosis.findings, key=lambda each: (each.severity, list(Check).index(each.check)))
+    for finding, where in _grouped(findings):
         style = alarm if finding.severity == "problem" else warning
-        where = f"{finding.gateway}: " if finding.gateway else ""
         yield style(plain(f"{finding.check.value}: {where}{finding.cause}"))
         yield plain(f"    {finding.remedy}")
     yield from _render_gaps(diagnosis.not_checked)
@@ -158,14 +158,18 @@ def render(diagnosis: Diagnosis) -> Iterator[str]:
         yield f"compared: {', '.join(map(plain, diagnosis.compared))}"
 
 
+def _grouped(outcomes: Iterable[_Outcome]) -> Iterator[tuple[_Outcome, str]]:
+    """Each distinct outcome once, with a prefix that names its gateways."""
+    gateways: dict[_Outcome, list[str]] = {}
+    for outcome in outcomes:
+        gateways.setdefault(msgspec.structs.replace(outcome, gateway=""), []).append(outcome.gateway)
+    for outcome, names in gateways.items():
+        yield outcome, f"{', '.join(name or 'this gateway' for name in names)}: " if any(names) else ""
+
+
 def _render_gaps(gaps: tuple[NotChecked, ...]) -> Iterator[str]:
-    """One entry for all gateways that skip the same checks for the same reason."""
-    gateways: dict[NotChecked, list[str]] = {}
-    for gap in sorted(gaps, key=lambda each: not each.required):
-        gateways.setdefault(msgspec.structs.replace(gap, gateway=""), []).append(gap.gateway)
-    for gap, names in gateways.items():
+    for gap, where in _grouped(sorted(gaps, key=lambda each: not each.required)):
         checks = "everything" if set(gap.checks) >= set(OF_GATEWAY) else ", ".join(gap.checks)
-        where = f"{', '.join(name or 'this gateway' for name in names)}: " if any(names) else ""
         yield plain(f"{'NOT CHECKED' if gap.required else 'not checked'}: {checks}: {where}{gap.reason}")
         if gap.remedy:
             yield plain(f"    {gap.remedy}")

@@ -29,6 +29,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *_compare_clocks(gateways, own),
         *_compare_mtus({name: digest.mtu for name, digest in gateways.items() if digest.mtu}),
         *_compare_ports(with_charon),
+        *_compare_forwarding(with_charon),
         *_compare_connections(with_charon, is_complete=is_complete and len(with_charon) == len(gateways)),
         *_compare_algorithms(with_charon),
         *_compare_pools(with_charon),
@@ -93,6 +94,25 @@ def _compare_ports(gateways: Digests) -> Iterator[Finding]:
                 f"{next(iter(deaf.values()))[0]})",
                 gateway=name,
             )
+
+
+def _compare_forwarding(gateways: Digests) -> Iterator[Finding]:
+    for version, setting in ((4, "net.ipv4.ip_forward"), (6, "net.ipv6.conf.all.forwarding")):
+        routers = [
+            name
+            for name, digest in sorted(gateways.items())
+            if version in (digest.forwards or ())
+            and any((":" in pool) == (version == 6) for pool in digest.pools.values())
+        ]
+        for name, digest in gateways.items():
+            if routers and digest.forwards is not None and version not in digest.forwards:
+                yield problem(
+                    Check.KERNEL,
+                    f"does not forward IPv{version}, unlike {named(routers)}: clients that fail over to it "
+                    "reach no other host",
+                    f"run `sysctl -w {setting}=1`, and add the setting to /etc/sysctl.d/",
+                    gateway=name,
+                )
 
 
 def _compare_connections(gateways: Digests, *, is_complete: bool) -> Iterator[Finding]:

@@ -98,6 +98,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     takes: tuple[str, ...] | None = None
     """`takes` of `[addresses]`; None if an older release does not say."""
     linked: dict[str, tuple[str, ...]] = {}
+    forwards: tuple[int, ...] | None = None
+    """The IP versions that the host forwards; None if unknown."""
     has_updown: bool = False
     """True if a child has an updown script, which may open the firewall for each client."""
     accepts_first_release: bool = False

@@ -81,6 +81,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
     digest = GatewayDigest(
         unix_s=time.time(),
         mtu=mtu,
+        forwards=None if configuration.xfrm is None else tuple(sorted(host.forwards)),
         probe_port=configuration.ike_probe_port,
         service_addresses=tuple(map(str, service.own)),
         takes=tuple(map(str, service.takes)),

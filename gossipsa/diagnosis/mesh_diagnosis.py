@@ -31,6 +31,7 @@ _COMPARED = (
     Check.ADDRESSES,
     Check.PORTS,
     Check.MTU,
+    Check.KERNEL,
     Check.CONNECTIONS,
     Check.POOLS,
     Check.ALGORITHMS,

@@ -103,6 +103,8 @@ def test_daemon_that_cannot_reach_charon_is_a_problem_although_the_command_can()
         ({"connections": {"sales": SALES, "lan": ConnectionDigest(children={"lan": "PASS"})}}, {}, ""),
         ({"pools": {"alice": "10.9.0.5-10.9.0.5"}}, {"pools": {"alice": "10.9.0.5-10.9.0.5"}}, ""),
         ({"pools": {"alice": "10.99.2.5-10.99.2.5"}}, {}, "problem pools"),
+        ({"forwards": (4, 6)}, {"forwards": (4,)}, ""),
+        ({"forwards": (4,)}, {"forwards": ()}, "problem kernel"),
         ({"probe_port": 500}, {"ike_ports": (501, 4501)}, "problem ports"),
         ({"probe_port": 501}, {"ike_ports": (501, 4501)}, ""),
         ({"service_addresses": ("192.0.2.9",)}, {}, "problem addresses"),

@@ -16,8 +16,9 @@ def findings(run_scenario: RunScenario) -> Findings:
 
 def test_init_finds_charon_and_the_address_of_its_clients(findings: Findings) -> None:
     for name, said in findings["found"].items():
-        assert "connections: roadwarriors; pools: leases" in said, name
-    assert "other gateways reach this one at 10.0.2.2:7946" in findings["found"]["a"]
+        assert "connections: roadwarriors" in said, name
+        assert "marks" in said.partition("pools: ")[2], name
+    assert 'listen = "10.0.2.2:7946"' in findings["found"]["a"]
 
 
 def test_each_gateway_is_a_member_within_a_minute(findings: Findings) -> None:
