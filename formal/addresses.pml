@@ -108,7 +108,8 @@ inline forget(g) {
     gateway[g].answered[0] = 0; gateway[g].answered[1] = 0; gateway[g].answered[2] = 0
 }
 
-/* The client went on speaking to the one, whatever the other took. */
+/* The client stayed with g although r took the address. A redirect and its answer are one step in this model. The
+ * product approximates that: r delays its report to g for up to 500 ms while a redirect is in flight. */
 #define STAYED_WITH(g, r) (gateway[g].step == held && gateway[g].serves && !gateway[r].serves)
 #define IS_ABOVE(r, g) (!EPOCH_ABOVE(gateway[g].counter, g, gateway[r].counter, r))
 

@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from gossipsa.addresses.address import NO_EPOCH, ServiceAddress
 from gossipsa.addresses.messages import AddressClaim, AddressNetwork, Reason, TellAddresses
 from gossipsa.addresses.part import Part, Shared
+from gossipsa.addresses.paths import Paths
 from gossipsa.addresses.served_clients import Copies
 from gossipsa.addresses.states import State
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
 from gossipsa.restart.unused_routes import SETTLING_NS
 
 _S = 1_000_000_000
+_ANSWER_NS = _S // 2
+"""A reachable client confirms a redirect within this time."""
 
 
 class AddressNews(Part):
     """All is said at once, to whom it concerns, at the end of a run of the core."""
 
-    def __init__(self, shared: Shared, *, copies: Copies) -> None:
+    def __init__(self, shared: Shared, *, copies: Copies, paths: Paths | None = None) -> None:
         super().__init__(shared)
         self._copies = copies
+        self._paths = paths
+        self._postponed_ns: dict[GatewayName, int] = {}
+        """By gateway, until when its message waits for a client's answer."""
         self._to_tell: dict[GatewayName, None] = {}
         self._has_changed = False
         self._turn = 0
@@ -56,6 +64,9 @@ class AddressNews(Part):
             places[known.address] = tuple(holder for holder in map(self._peers.holder, names) if holder)
         self._copies.place_together(places)
 
+    def next_deadline_ns(self) -> int | None:
+        return min(self._postponed_ns.values(), default=None)
+
     def send(self, *, now_ns: int) -> None:
         """To whom it concerns."""
         if self._has_changed:
@@ -64,11 +75,31 @@ class AddressNews(Part):
             self.place_copies()
         if not self._to_tell:
             return
-        names, self._to_tell = self._to_tell, {}
+        waiting, self._postponed_ns = self._postponed_ns, {}
+        for name in self._rivals_awaiting_answers():
+            until_ns = waiting.get(name, now_ns + _ANSWER_NS)
+            if name in self._to_tell and now_ns < until_ns:
+                self._postponed_ns[name] = until_ns
+        names = [name for name in self._to_tell if name not in self._postponed_ns]
+        self._to_tell = dict.fromkeys(self._postponed_ns)
+        if not names:
+            return
         message = self._all_that_is_ours(now_ns)
         for name in names:
             if name != self._me.gateway and self._peers.level(name) >= TellAddresses.NEW_AT:
                 self._outbox.send(name, message)
+
+    def _rivals_awaiting_answers(self) -> Iterator[GatewayName]:
+        """Yields the other holders of addresses at which our first redirect may be in flight.
+
+        A former holder that returns keeps an address if we report it as unused. A client that confirms our
+        redirect just after that report would move here and straight back, so the report waits for the answer.
+        No further redirect is sent meanwhile: paths are closed while two live gateways hold an address.
+        """
+        for known in self._known.held():
+            is_redirecting = self._paths and self._paths.was_open(known.address, within_ns=_ANSWER_NS)
+            if is_redirecting and not self._clients.has_any(known.address):
+                yield from known.claims
 
     def _all_that_is_ours(self, now_ns: int) -> TellAddresses:
         return TellAddresses(

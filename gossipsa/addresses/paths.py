@@ -78,6 +78,8 @@ class Paths:
         self._entropy = entropy
         self._tests: dict[Way, _Test] = {}
         self._opened_ns: dict[Way, int] = {}
+        self._last_opened_ns: dict[IpAddress, int] = {}
+        """By service address, when a path from it last opened."""
         self._callable: dict[IkeSpis, None] = {}
         self._to_tell: dict[IpAddress, None] = {}
         """Addresses to which others are waited for than was told."""
@@ -98,6 +100,11 @@ class Paths:
         if test is None or test.first_ns is None or self._now_ns - test.first_ns < _UNANSWERED_NS:
             return False
         return self._is_nowhere_else(local.address)
+
+    def was_open(self, address: IpAddress, *, within_ns: int) -> bool:
+        """True if a path from the address was open that recently, so that a redirect may be in flight."""
+        opened_ns = self._last_opened_ns.get(address)
+        return opened_ns is not None and self._now_ns - opened_ns < OPEN_NS + within_ns
 
     def test(self, local: Endpoint, remote: Endpoint, spis: IkeSpis) -> tuple[bytes, ...]:
         """What to send, if anything, to find out; the client with this IKE_SA waits for it."""
@@ -147,7 +154,7 @@ class Paths:
         if test.awaited_ns is not None:
             self._to_tell[way[0].address] = None
         self._opened_ns.pop(way, None)
-        self._opened_ns[way] = self._now_ns
+        self._opened_ns[way] = self._last_opened_ns[way[0].address] = self._now_ns
         if len(self._opened_ns) > _WAYS_MAX:
             del self._opened_ns[next(iter(self._opened_ns))]
         self._callable.update(test.waiting)
@@ -167,6 +174,7 @@ class Paths:
         """The host has it no more: nothing that was found out holds."""
         self._tests = {way: test for way, test in self._tests.items() if way[0].address != address}
         self._to_tell[address] = None
+        self._last_opened_ns.pop(address, None)
         self._opened_ns = {way: at_ns for way, at_ns in self._opened_ns.items() if way[0].address != address}
 
     def take_callable(self) -> tuple[IkeSpis, ...]:

@@ -102,11 +102,11 @@ class ServiceAddresses(Part):
         )
         super().__init__(shared)
         self._turns = Turns(shared)
-        self._news = AddressNews(shared, copies=copies)
         self._planned = PlannedPasses(shared)
         self._inspection = AddressInspection(shared)
         self.places = AddressPlaces(shared, turns=self._turns, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
+        self._news = AddressNews(shared, copies=copies, paths=self.paths)
         self._timers: Timers[IpAddress] = Timers()
         """Of those that are asked, taken, left or yielded."""
         self._succession = Succession(
@@ -168,6 +168,7 @@ class ServiceAddresses(Part):
             self._timers.next_deadline_ns(),
             self.paths.next_deadline_ns(),
             self._partings.next_deadline_ns(),
+            self._news.next_deadline_ns(),
             self._succession.next_deadline_ns(now_ns=self._now_ns),
         )
 
