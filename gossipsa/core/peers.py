@@ -16,6 +16,9 @@ class Peers(Protocol):
     def takes_clients(self, name: GatewayName) -> bool:
         """Alive, not suspected, fit to keep records, and not being emptied."""
 
+    def is_draining(self, name: GatewayName) -> bool:
+        """True if a gateway, or this one, announces that it is being drained."""
+
     def is_live(self, name: GatewayName) -> bool:
         """Not known to have failed or left: alive or suspected."""
 

@@ -51,6 +51,8 @@ class Due(IntEnum):
     """numbers.py: the IKE_SA with which it came by its ticket is replaced."""
     NEW_KEYS = auto()
     """tickets/awaited_keys.py: our IKE daemon is asked again for keys with which it can be served."""
+    LATE_REKEY = auto()
+    """late_rekeys.py: the probe on the IKE_SA that its former owner negotiated is retransmitted."""
 
 
 class Deadlines:
@@ -97,6 +99,7 @@ class Cases:
         self._cases: dict[ClientId, Case] = {}
         self._changed: dict[ClientId, Case] = {}
         self._remembered: dict[ClientId, None] = {}
+        self._released: list[ClientRecord] = []
         self._takeovers: dict[ClientId, Case] = {}
         self._moves: dict[ClientId, Case] = {}
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
@@ -213,7 +216,14 @@ class Cases:
         self._replicator.disown(case.client, successor=successor, is_released=is_released, now_ns=now_ns)
         case.end_ownership()
         self._follow_ownership(case)
+        if is_released:
+            self._released.append(record)
         return record
+
+    def take_released(self) -> list[ClientRecord]:
+        """Returns the last records of the clients that were released since the previous call."""
+        released, self._released = self._released, []
+        return released
 
     def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> Case:
         """The client waits, and for nothing yet."""

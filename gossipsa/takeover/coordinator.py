@@ -119,6 +119,9 @@ class Coordinator(Part):
 
     def finish(self, *, now_ns: int) -> None:
         """Ends a run of the core: hands out slots, and sends what was gathered."""
+        for record in self._cases.take_released():
+            if not self._is_leaving:
+                self.takeovers.stand_by(record, now_ns=now_ns)
         self.takeovers.fill_slots(now_ns=now_ns)
         self._notices.send()
 
@@ -342,8 +345,9 @@ class Coordinator(Part):
         Where an authentic message came from is where the client is (RFC 7296 section 2.23): it may have
         roamed, and a NAT may give it another port towards us than towards its former gateway.
         """
-        answered = []
-        for case in self._cases.listening_on(IkeSpis(header.spi_i, header.spi_r)):
+        answered, spis = [], IkeSpis(header.spi_i, header.spi_r)
+        self.takeovers.late_rekeys.ike_received(spis, data, now_ns=now_ns)
+        for case in self._cases.listening_on(spis):
             redirect = case.attempt.redirect
             if not header.is_response:
                 self._hear_request(case, header, data, source, now_ns)

@@ -65,6 +65,7 @@ class KeptRecords(Part):
             if case is not None:
                 if record.epoch < case.record.epoch:
                     self._announcer.tell(sender.gateway, record.client)
+                    self._takeovers.late_rekeys.hear_of_record(case, record, now_ns=now_ns)
                     continue
                 rival = Rival(sender.gateway, record.epoch, record.obeyed)
                 if not self._conflicts.meet(case, rival, now_ns=now_ns):

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.effects import RemoveClient, RestoreClient, SendIke
+from gossipsa.calls.redirect import SendRedirect
+from gossipsa.core.effects import RemoveClient, RestoreClient
 from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.replication.messages import RecordVersion
+from gossipsa.replication.messages import RecordCopy, RecordVersion
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Attempt, Case
 from gossipsa.takeover.installing import Installs
+from gossipsa.takeover.late_rekeys import LateRekeys
 from gossipsa.takeover.messages import OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
@@ -53,6 +55,7 @@ class Takeovers(Part):
         self._calls_client_of = calls_client_of
         self._open_doors = open_doors
         self._installs = Installs(shared, numbers=numbers)
+        self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, and that wait for others to be installed first."""
@@ -112,6 +115,22 @@ class Takeovers(Part):
         case = self._cases.begin_takeover(record.client, attempt, now_ns=now_ns)
         self._cases.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
         return True
+
+    def stand_by(self, record: ClientRecord, *, now_ns: int) -> None:
+        """Makes us the last standby of a client that we released because its service address has left.
+
+        The replicas may die before one of them has taken the client over, and the address may come back. The
+        copy is dropped when a new owner announces itself, or if a replica still lives when our turn comes. It
+        has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
+        """
+        is_known = record.client in self._store or self._cases.being_taken(record.client) is not None
+        if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
+            return
+        address, told = record.state.ike_sa.local.address, self._told_addresses
+        has_left = told.is_service_address(address) and not told.is_address_here(address)
+        if has_left and not self._peers.is_draining(self._me.gateway):
+            self._store.put(RecordCopy(record=record))
+            self.begin(record, now_ns=now_ns).attempt.released = True
 
     # How many at a time
 
@@ -180,11 +199,17 @@ class Takeovers(Part):
 
     def _turn_ns(self, record: ClientRecord) -> int:
         """How long a client is left to nearer replicas."""
-        return self._turns.wait_ns(record.replicas, record.state.ike_sa.local.address)
+        address = record.state.ike_sa.local.address
+        if record.owner == self._me.gateway and record.replicas:
+            return self._turns.former_owner_wait_ns(address)
+        return self._turns.wait_ns(record.replicas, address)
 
     def _take_turn_unless_others_do(self, case: Case, now_ns: int) -> None:
         """A client that no other replica has tried yet is left to a nearer one that is busy."""
         kept, until_ns = self._store.peek(case.client), 0
+        if kept is not None and self._turns.is_left_to_replicas(kept):
+            self.drop_copy(case.client, kept.epoch, now_ns=now_ns)
+            return
         if kept is not None and case.attempt.promised == kept.epoch:
             until_ns = self._turns.nearer_at_work_until_ns(case.attempt.owner, kept.replicas)
         if now_ns < until_ns:
@@ -248,7 +273,7 @@ class Takeovers(Part):
         attempt.told = True
         attempt.called_ns = now_ns
         self._calling[case.client] = now_ns
-        if not attempt.consented:
+        if not attempt.consented and attempt.owner != self._me.gateway:
             self._calls_client_of(Holder(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
         self._send_redirect(case, now_ns)
@@ -275,7 +300,9 @@ class Takeovers(Part):
             remotes += [attempt.record.state.ike_sa.remote, *doors]
         for remote in dict.fromkeys(remotes):
             for data in requests:
-                self._outbox.do(SendIke(source=redirect.local, destination=remote, data=data))
+                self._outbox.do(
+                    SendRedirect(client=case.client, source=redirect.local, destination=remote, data=data)
+                )
         # To say it twice to those that are slow makes them slower.
         self._cases.wait(case, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
 
@@ -454,6 +481,7 @@ class Takeovers(Part):
 
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
+        self.late_rekeys.path_opened(spis, now_ns=now_ns)
         for case in self._cases.listening_on(spis):
             if case.state is State.REDIRECTING:
                 self._send_redirect(case, now_ns)
@@ -467,7 +495,9 @@ class Takeovers(Part):
         case = self._cases.being_taken(client)
         if case is not None and case.state is State.REDIRECTING and (redirect := case.attempt.redirect):
             for data in redirect.for_further_address():
-                self._outbox.do(SendIke(source=redirect.local, destination=door, data=data))
+                self._outbox.do(
+                    SendRedirect(client=client, source=redirect.local, destination=door, data=data)
+                )
         else:
             self.try_again(client, now_ns=now_ns)
 

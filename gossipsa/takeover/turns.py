@@ -34,6 +34,8 @@ _TURN_MARGIN_NS = 250 * _MS
 _TURN_JITTER_NS = 50 * _MS
 _ELSEWHERE_NS = 10_000 * _MS
 """So long a client is left to the gateway that has its address, or is about to take it."""
+_AFTER_REPLICAS_NS = 2_000 * _MS
+"""A former owner waits this much longer than the replicas, which have lanes and need no rekey first."""
 _NEAR_NS = 20 * _MS
 """Clients notice no difference between gateways that are so near each other."""
 _AT_WORK_NS = 500 * _MS
@@ -76,6 +78,19 @@ class Turns(Part):
             jitter_ns = self._random.randrange(_TURN_JITTER_NS)
             wait_ns += 2 * self._peers.round_trip_ns(holder.gateway) + _TURN_MARGIN_NS + jitter_ns
         return wait_ns
+
+    def former_owner_wait_ns(self, address: IpAddress) -> int:
+        """How long to leave a client that we released to its replicas; 0 if its service address is back."""
+        return 0 if self._told_addresses.is_address_here(address) else _ELSEWHERE_NS + _AFTER_REPLICAS_NS
+
+    def is_left_to_replicas(self, kept: PackedRecord) -> bool:
+        """True for the copy of a client that we released, if a replica lives and the address is not back.
+
+        That replica either has yet to reach the client or knows that the record is obsolete.
+        """
+        if kept.owner != self._me.gateway or self._told_addresses.is_address_here(kept.address):
+            return False
+        return any(map(self._is_there, kept.replicas))
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Another gateway is at a client of a dead one."""

@@ -70,6 +70,9 @@ class Host:
     def takes_clients(self, name: GatewayName) -> bool:
         return self.is_alive(name)
 
+    def is_draining(self, name: GatewayName) -> bool:
+        return False
+
     def is_live(self, name: GatewayName) -> bool:
         return self.seen.get(name) in ("alive", "suspected")
 

@@ -41,6 +41,9 @@ class AllLive:
     def takes_clients(self, name: GatewayName) -> bool:
         return True
 
+    def is_draining(self, name: GatewayName) -> bool:
+        return False
+
     def is_live(self, name: GatewayName) -> bool:
         return True
 
