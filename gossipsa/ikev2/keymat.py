@@ -94,8 +94,9 @@ def derive_ike_keys(
         shared_secret: g^ir.
         spi_i, spi_r: of the new IKE_SA, 8 bytes each.
         old_sk_d: of the IKE_SA that is replaced; None for a new one.
-        old_prf: of the IKE_SA that is replaced, if it is not `prf`. It then makes SKEYSEED and the keys, as
-            strongSwan has it; RFC 7296 section 2.18 leaves open which one prf+ uses.
+        old_prf: of the IKE_SA that is replaced, if it is not `prf`. It computes SKEYSEED and also
+            expands it, as in charon. RFC 7296 section 2.18 specifies the new PRF for the expansion, but the
+            keys must equal those of charon.
         additional_secrets: of additional key exchanges; used with `old_sk_d` only.
 
     Raises:

@@ -29,6 +29,7 @@ from gossipsa.core.effects import ExpectRequest, RekeyChild, RekeyUnknownChildre
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import IkeSa
 from gossipsa.message_ids.used import LEFT_OUT_MAX, RESERVED, UsedMessageIds, expected_when_found
 from gossipsa.replication.sent_request import SentRequest
@@ -123,6 +124,8 @@ class IkeWindows(Part):
         if state.is_bare:
             # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
             self._outbox.do(RekeyUnknownChildren(client=client))
+        if refuses_child_rekeys(state.ike_sa):
+            return
         for outbound_spi in self._replicator.keys_to_replace(case.record):
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 

@@ -13,13 +13,21 @@ record first, and the kernel is told when the replicas have acknowledged it.
 gives a fresh number space with all lanes at the new owner, ends what an attacker could replay, and makes IVs
 disjoint whatever the cipher's implementation does with them. It is due as well when a replica is left without
 lanes, which could not take the client over.
+
+A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
+gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
+not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
 """
 
 from __future__ import annotations
 
+from collections import deque
+
 from gossipsa.core.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.inputs import PacketLimitReached
+from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Epoch, IpAddress
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ends_of
 from gossipsa.replication.record import ClientRecord
@@ -211,6 +219,9 @@ class RaisedCeilings(Part):
 
 _QUESTIONS_NS = 60_000_000_000
 """So long clients have to repeat what they asked their former gateway: only that IKE_SA has the answer."""
+REKEY_REQUESTS_MAX = 3
+"""For one key. A request can be lost, so one is not enough."""
+REKEY_OVERDUE_NS = 60_000_000_000
 
 
 class PacedRekeys(Part):
@@ -221,6 +232,8 @@ class PacedRekeys(Part):
         self._waiting: dict[ClientId, int] = {}
         """When each is due, the first one first."""
         self._next_ns = 0
+        self._requested: deque[tuple[int, ClientId, int]] = deque()
+        """First requests, the oldest first: when each is overdue, its client, and the key's outbound SPI."""
         self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
@@ -232,6 +245,7 @@ class PacedRekeys(Part):
 
         One before it may have died over that. Keys without which nothing can be sent come first.
         """
+        case.installed.rekeys_asked = None
         for outbound_spi in sorted(case.installed.unusable):
             self._outbox.do(
                 RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
@@ -245,6 +259,7 @@ class PacedRekeys(Part):
 
     def tick(self, *, now_ns: int) -> None:
         """Asks for the rekeys of at most one client."""
+        self._report_overdue(now_ns)
         if not self._waiting:
             return
         client, due_ns = next(iter(self._waiting.items()))
@@ -255,13 +270,43 @@ class PacedRekeys(Part):
         case = self._cases.ours(client)
         if case is None:
             return
-        for outbound_spi in self._replicator.keys_to_replace(case.record):
-            self._outbox.do(RekeyChild(client=client, state=case.record.state, outbound_spi=outbound_spi))
+        self._request(case, now_ns)
         if _has_old_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
             self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
 
     def next_deadline_ns(self) -> int | None:
-        return max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None
+        return earliest(
+            max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None,
+            self._requested[0][0] if self._requested else None,
+        )
+
+    def _request(self, case: Case, now_ns: int) -> None:
+        before = case.installed.rekeys_asked or {}
+        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(case.record)}
+        case.installed.rekeys_asked = asked or None
+        if refuses_child_rekeys(case.ike_sa):
+            if asked.keys() - before.keys():
+                detail = "Windows behind a NAT refuses the rekey. It keeps its keys until it rekeys itself"
+                self._outbox.report("rekey-skipped", client=case.client, detail=detail)
+            return
+        for spi, times in asked.items():
+            if times == 1:
+                self._requested.append((now_ns + REKEY_OVERDUE_NS, case.client, spi))
+            if times <= REKEY_REQUESTS_MAX:
+                self._outbox.do(RekeyChild(client=case.client, state=case.record.state, outbound_spi=spi))
+
+    def _report_overdue(self, now_ns: int) -> None:
+        while self._requested and self._requested[0][0] <= now_ns:
+            _, client, spi = self._requested.popleft()
+            case = self._cases.ours(client)
+            if case is None or spi not in (case.installed.rekeys_asked or ()):
+                continue
+            if any(key.outbound_spi == spi for key in case.record.keys):
+                detail = (
+                    f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
+                    f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
+                )
+                self._outbox.report("rekey-overdue", client=client, detail=detail)
 
     def _replace_ike_sa(self, case: Case, now_ns: int) -> None:
         if not _has_old_ike_sa(case):

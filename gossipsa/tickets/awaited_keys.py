@@ -14,10 +14,12 @@ from gossipsa.takeover.part import Part, Shared
 _FIRST_NS = 3_000_000_000
 """Longer than rekeys take while many clients come at once."""
 _LONGEST_NS = 60_000_000_000
+"""The reminders end before the pause exceeds this. If the client refuses, charon repeats each request
+without end, so further reminders would only add to the load."""
 
 
 class AwaitedKeys(Part):
-    """Asks again, less and less often."""
+    """Repeats the request five times within 93 s, with pauses that double."""
 
     def __init__(self, shared: Shared) -> None:
         super().__init__(shared)
@@ -37,5 +39,9 @@ class AwaitedKeys(Part):
             self._outbox.do(
                 RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
             )
-        installed.rekey_wait_ns = min(2 * installed.rekey_wait_ns, _LONGEST_NS)
-        self._deadlines.set(Due.NEW_KEYS, case, now_ns + installed.rekey_wait_ns)
+        installed.rekey_wait_ns *= 2
+        if installed.rekey_wait_ns <= _LONGEST_NS:
+            self._deadlines.set(Due.NEW_KEYS, case, now_ns + installed.rekey_wait_ns)
+        else:
+            detail = "the client has no traffic until its CHILD_SAs are rekeyed: see charon's log"
+            self._outbox.report("rekey-overdue", client=case.client, detail=detail)

@@ -84,7 +84,7 @@ def test_new_ike_sa_is_keyed_by_rfc_7296_section_2_14() -> None:
     ]
 
 
-def test_rekeyed_ike_sa_is_keyed_by_rfc_7296_section_2_18_with_prf_of_old_sa() -> None:
+def test_rekeyed_ike_sa_is_keyed_as_by_charon_with_the_old_prf_throughout() -> None:
     old = PrfTransform.HMAC_SHA2_512
     keys = derive_ike_keys(**INGREDIENTS, old_sk_d=b"old", old_prf=old, additional_secrets=b"more")
     nonces = INGREDIENTS["nonce_i"] + INGREDIENTS["nonce_r"]
