@@ -15,6 +15,7 @@ from gossipsa.core.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
+from gossipsa.daemon.send_failures import QUEUE_FULL, is_local
 from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint
 
@@ -54,8 +55,11 @@ class SingleFrames:
 
     def send(self, destination: Endpoint, data: bytes) -> None:
         """Never blocks."""
-        if self._nursery is None or self._under_way >= AT_ONCE_MAX:
+        if self._nursery is None:
             self._counts.add(Count.FRAMES_DROPPED)
+            return
+        if self._under_way >= AT_ONCE_MAX:
+            self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
             return
         self._under_way += 1
         self._nursery.start_soon(self._send, destination, encode_frame(data))
@@ -79,5 +83,7 @@ class SingleFrames:
                 connected = True
                 await trio.SocketStream(tcp).send_all(frame)
             self._counts.add(Count.FRAMES_SENT)
-        except (OSError, trio.TooSlowError, trio.BrokenResourceError):
+        except (OSError, trio.TooSlowError, trio.BrokenResourceError) as error:
             self._counts.add(Count.FRAMES_LOST if connected else Count.STREAM_CONNECTS_FAILED)
+            if is_local(error):
+                self._counts.send_failures.add("TCP SYN", destination, error)

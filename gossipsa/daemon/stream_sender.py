@@ -15,6 +15,7 @@ from gossipsa.core.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
 from gossipsa.daemon.request_boundary import RequestBoundary
+from gossipsa.daemon.send_failures import QUEUE_FULL, is_local
 from gossipsa.daemon.tcp_segments import keep_small, stuck_segment_bytes
 from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint, GatewayName
@@ -131,14 +132,14 @@ class StreamSender:
         """Queues a frame. Never blocks; what does not fit pushes out the oldest."""
         lane = self._lane(to, destination)
         if lane is None:
-            self._counts.add(Count.FRAMES_DROPPED)
+            self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
             return
         frame = encode_frame(data)
         lane.frames.append(frame)
         lane.bytes += len(frame)
         while len(lane.frames) > self._limits.frames_max or lane.bytes > self._limits.bytes_max:
             lane.bytes -= len(lane.frames.popleft())
-            self._counts.add(Count.FRAMES_DROPPED)
+            self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
         lane.wake()
 
     def _lane(self, name: GatewayName, destination: Endpoint) -> _Lane | None:
@@ -200,8 +201,9 @@ class StreamSender:
     async def _connect(self, destination: Endpoint) -> trio.SocketStream | None:
         try:
             plain = trio.socket.socket(family_of(destination), socket.SOCK_STREAM)
-        except OSError:
+        except OSError as error:
             # The host lacks the address family, or the process has no descriptor left.
+            self._counts.send_failures.add("TCP SYN", destination, error)
             return None
         try:
             keep_small(plain)
@@ -211,8 +213,10 @@ class StreamSender:
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(self._limits.send_s * 1000))
             with trio.fail_after(self._limits.connect_s):
                 await plain.connect((str(destination.address), destination.port))
-        except (OSError, trio.TooSlowError):
+        except (OSError, trio.TooSlowError) as error:
             plain.close()
+            if is_local(error):
+                self._counts.send_failures.add("TCP SYN", destination, error)
             return None
         except BaseException:
             plain.close()
