@@ -39,6 +39,7 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
         "docs/monitoring.md",
         *(f"examples/gossipsa{kind}" for kind in (".toml", ".service", ".socket", ".nftables")),
         "examples/gossipsa-hold.service",
+        "examples/gossipsa-ha-guard.service",
         "examples/monitoring/alerts.yml",
         "examples/monitoring/dashboard.json",
     }

@@ -79,13 +79,14 @@ def _hold(_: argparse.Namespace) -> None:
 
 
 def _disable(_: argparse.Namespace) -> None:
-    from gossipsa.ha_guard.removal import disable_charon_settings
+    from gossipsa.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
 
     if file := disable_charon_settings():
         print(
             f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
             "next restarted"
         )
+    require_running_charon_guarded()
 
 
 def _restore(_: argparse.Namespace) -> None:

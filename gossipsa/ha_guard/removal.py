@@ -10,8 +10,11 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from gossipsa.errors import GossipsaError
+from gossipsa.ha_guard.protection import inspect_protection
+from gossipsa.ha_guard.sockets import udp_sockets
 from gossipsa.strongswan.charon_configuration import read_charon_configuration
 from gossipsa.strongswan.configuration_file import find_file
+from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
 
 _REMOTE = "charon.plugins.ha.remote"
 _POOLS = "charon.plugins.ha.pools."
@@ -42,6 +45,22 @@ def disable_charon_settings() -> Path | None:
                 "user could receive clients' keys there. Delete that setting, then try again"
             )
     return disabled if was_enabled else None
+
+
+def require_running_charon_guarded() -> None:
+    """Raise GossipsaError if a running charon would send keys to a free port once gossipsa.socket stops."""
+    if inspect_protection().is_in_force:
+        return
+    try:
+        is_linked = any((each.local, each.remote) == (HA_REMOTE, HA_LOCAL) for each in udp_sockets(HA_PORT))
+    except FileNotFoundError:
+        # No /proc: a system image that is not running.
+        return
+    if is_linked:
+        raise GossipsaError(
+            f"the running charon still sends keys to {HA_LOCAL}, and the port has no guard. Its settings for "
+            "gossipsa are disabled now: restart charon, then try again"
+        )
 
 
 def restore_charon_settings() -> Path | None:

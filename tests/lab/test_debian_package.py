@@ -23,6 +23,7 @@ exec chroot root env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -e <<'E
 cd /root
 dpkg -i package.deb
 gossipsa --version
+echo "enabled:" $(find /etc/systemd/system -name 'gossipsa*' -printf '%f\\n' | sort)
 
 # As the manual says, with the authority here too.
 mkdir authority && cd authority
@@ -37,6 +38,15 @@ dpkg -i package.deb
 sha256sum --quiet -c before && echo "kept over the upgrade"
 ls /usr/lib/gossipsa/gossipsa/__pycache__ | grep -q pyc && echo "compiled"
 
+settings=/etc/strongswan.d/gossipsa.conf
+link='charon {\\n plugins {\\n ha {\\n remote = 127.0.0.1\\n }\\n }\\n}\\n'
+printf "$link" | tee $settings > /etc/strongswan.d/own.conf
+dpkg -r gossipsa || echo "not removed while charon would send keys"
+rm /etc/strongswan.d/own.conf
+dpkg -r gossipsa
+[ -e $settings ] || echo "link disabled"
+dpkg -i package.deb
+[ -e $settings ] && echo "link restored"
 dpkg -r gossipsa
 sha256sum --quiet -c before && echo "kept when removed"
 dpkg -P gossipsa
@@ -76,6 +86,10 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
     for line in (
         "kept over the upgrade",
         "compiled",
+        "enabled: gossipsa-ha-guard.service gossipsa.socket",
+        "not removed while charon would send keys",
+        "link disabled",
+        "link restored",
         "kept when removed",
         "units of a client: gossipsa-client.service",
     ):

@@ -43,6 +43,7 @@ def test_local_user_can_neither_read_nor_inject_keys(name: str, tmp_path: Path) 
         "earlier-socket-status": "1 gossipsa: another user's socket is bound to 127.0.0.1:4510 (user nobody)",
         "ephemeral-port": "4510",
         "ephemeral-received": "0",
+        "guard-after-disabling-gossipsa": "enabled",
         "other-routes": "[]",
         "settings-after-removal": "False",
         # The product works within its unit, with charon as its own user, and other programs are unaffected.

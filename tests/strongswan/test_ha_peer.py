@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.errors import GossipsaError
 from gossipsa.ha_guard.protection import inspect_protection
+from gossipsa.ha_guard.removal import require_running_charon_guarded
 from gossipsa.strongswan.adapter import Charon
 from gossipsa.strongswan.errors import CharonUnavailableError
 from gossipsa.strongswan.ha_peer import HaPeer
@@ -83,6 +85,14 @@ def test_socket_of_another_user_on_either_end_is_reported(address: str) -> None:
         (foreign,) = inspect_protection().foreign
         assert (str(foreign.local.address), foreign.uid) == (address.removeprefix("::ffff:"), NOBODY)
         assert "another user's socket" in (peer.refusal() or "")
+
+
+def test_removal_waits_for_a_running_charon_if_there_is_no_guard() -> None:
+    with bound(CHARONS) as charon:
+        charon.connect(OURS)
+        with pytest.raises(GossipsaError, match="restart charon"):
+            require_running_charon_guarded()
+    require_running_charon_guarded()
 
 
 async def test_esp_in_user_space_is_an_obstacle_where_the_kernel_is_managed(tmp_path: Path) -> None:

@@ -146,7 +146,7 @@ def set_up():
         ip address add {GATEWAY}/24 dev lan; ip link set lan up
         ip -n client address add {CLIENT}/24 dev lan; ip -n client link set lan up
         ip -n client link set lo up
-        systemctl enable gossipsa.socket {CHARON}
+        systemctl enable {GUARD} gossipsa.socket {CHARON}
         systemctl start client
     """)
 
@@ -205,7 +205,8 @@ def without_guard():
 
 
 def stopped():
-    sh(f"systemctl restart {GUARD}; systemctl stop gossipsa")
+    sh(f"systemctl restart {GUARD}; systemctl disable --now gossipsa")
+    find("guard-after-disabling-gossipsa", state(GUARD, "UnitFileState"))
     attempt("gossipsa-stopped")
     # What the package does when it is removed.
     sh(f"gossipsa ha-guard disable-charon && systemctl stop gossipsa.socket {GUARD}")
