@@ -45,3 +45,5 @@ def test_installation_neither_removes_nor_adds_an_ike_daemon(name: str, daemon: 
     assert [package for step, package in steps if step == "Remv"] == []
     assert installed & DAEMONS == set()
     assert {"gossipsa", "libcharon-extra-plugins"} <= installed
+    # charon-systemd depends on the package with the VICI plugin, and strongswan-charon does not.
+    assert ("strongswan-swanctl" in installed) == (daemon == "strongswan-charon")

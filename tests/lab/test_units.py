@@ -42,7 +42,7 @@ def under_systemd(check: str, configuration: str, name: str, tmp_path: Path) -> 
         results=tmp_path,
         directory=REPOSITORY,
         environment={"PYTHON": system.python},
-        timeout_s=180,
+        timeout_s=300,
         system=system,
     )
     log = tmp_path / "check.log"

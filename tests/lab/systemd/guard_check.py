@@ -183,8 +183,8 @@ def running():
     find("address-failed", "address-failed" in LOG.read_text())
     sh(f"systemctl kill --signal=KILL {CHARON}; systemctl stop {CHARON}")
     attempt("charon-killed")
-    # An upgrade restarts the guard.
-    sh(f"systemctl restart {GUARD}")
+    # What the package does on an upgrade.
+    sh(f"systemctl restart {GUARD} && systemctl restart gossipsa-hold")
     attempt("guard-restarted")
 
 
@@ -231,7 +231,7 @@ def charon_started_as_its_user():
     Path(f"{UNITS / CHARON}.d/user.conf").write_text("[Service]\nUser=nobody\n")
     sh(f"systemctl daemon-reload && systemctl start {GUARD}")
     find("user-of-charons-unit-binds", nobody(local_user.binds) > 0)
-    sh("systemctl start gossipsa-hold && gossipsa ha-guard detach")
+    sh("systemctl restart gossipsa-hold && gossipsa ha-guard detach")
     find("held-socket-binds", nobody(local_user.binds, (OURS, "0.0.0.0", "::")))
 
 
