@@ -254,8 +254,6 @@ class Installed(msgspec.Struct, gc=False):
     """Outbound SPIs of keys of which we have no number: nothing is sent before they are replaced."""
     rekey_wait_ns: int = 0
     """How long the IKE daemon has for that, before it is reminded."""
-    rekeys_asked: dict[int, int] | None = None
-    """By outbound SPI: how often `PacedRekeys` has asked the running IKE daemon to replace a key."""
     raising: dict[int, tuple[NumberRange, int]] | None = None
     """By outbound SPI: numbers that the kernel gets when the replicas know of them, and when at last."""
 
@@ -264,6 +262,9 @@ class Installed(msgspec.Struct, gc=False):
     """While it is being taken out: its owner, who gets the last numbers."""
     released: Released | None = None
     """The same until it is known who owns it."""
+
+    rekeys_asked: dict[int, int] | None = None
+    """By outbound SPI: how often `PacedRekeys` has asked the running IKE daemon to replace a key."""
 
 
 # Which IKE requests are expected?
