@@ -151,8 +151,8 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
         charon = find_charon((configuration.charon.vici_path,))
     except _CHARON_ERRORS as error:
         remedy = (
-            "start strongSwan. If it is running, enable its plugin `vici` (Debian: strongswan-swanctl), and "
-            f"set ike.vici_path to its socket or {RUN_INIT}"
+            "start strongSwan, or restart it if its plugin `vici` (Debian: strongswan-swanctl) was installed "
+            f"or enabled since it started. If that does not help, {RUN_INIT}, which says what is missing"
         )
         survey.run((Check.CHARON,), [problem(Check.CHARON, f"charon does not answer: {error}", remedy)])
         survey.add([not_checked(Check.PORTS, *_OF_CHARON, reason="charon does not answer", required=True)])

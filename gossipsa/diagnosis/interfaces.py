@@ -6,7 +6,7 @@ import errno
 import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address, ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 import trio
@@ -21,7 +21,10 @@ from gossipsa.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 _ROUTES = Path("/proc/net/route")
 _IPV6_ROUTES = Path("/proc/net/ipv6_route")
 _INTERFACES = Path("/sys/class/net")
-_SHARED = IPv4Address("100.64.0.0")
+_PRIVATE = tuple(
+    map(ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"))
+)
+"""RFC 1918, RFC 6598 and RFC 4193. Python's `is_private` also counts the documentation ranges."""
 _DISCARD_PORT = 9
 _ANSWER_WAIT_S = 5.0
 _NO_ROUTE = frozenset({errno.ENETUNREACH, errno.EHOSTUNREACH, errno.EACCES, errno.EINVAL})
@@ -40,9 +43,7 @@ class InterfaceAddress:
     @property
     def is_private(self) -> bool:
         """True if a NAT has to be between it and the internet."""
-        return self.address.is_private or (
-            isinstance(self.address, IPv4Address) and int(self.address) >> 22 == int(_SHARED) >> 22
-        )
+        return any(self.address in network for network in _PRIVATE)
 
 
 def read_interface_addresses() -> tuple[InterfaceAddress, ...]:

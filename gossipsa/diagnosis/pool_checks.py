@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 from gossipsa.diagnosis.charon_facts import CharonFacts
 from gossipsa.diagnosis.examination import Check, Finding, named, problem, warning
-from gossipsa.diagnosis.remedies import RUN_INIT
+from gossipsa.diagnosis.remedies import RESTART_CHARON, RUN_INIT
 from gossipsa.strongswan.charon_configuration import Source
 from gossipsa.strongswan.configuration_file import is_enabled
 from gossipsa.strongswan.pool_listing import HA_POOLS, Pool
@@ -39,7 +39,7 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
                 f"pool {pool.name!r} of {pool.file or pool.source} forgets its leases when charon restarts, "
                 "and gossipsa cannot reserve addresses in it: after a failover, a new client can get the "
                 "virtual IP of a client that moved",
-                f"make it a pool of the `ha` plugin: {RUN_INIT}, which prints the steps (`--pool`)",
+                _conversion(charon, pool),
             )
         elif pool.source is Source.HA and not pool.size:
             yield problem(
@@ -61,6 +61,26 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
                 "many IKE_SAs",
                 "enlarge it if charon's log shows INTERNAL_ADDRESS_FAILURE",
             )
+
+
+def _conversion(charon: CharonFacts, pool: Pool) -> str:
+    """The steps that remain to replace a pool with one of the `ha` plugin."""
+    successors = (
+        each.name
+        for each in charon.all_pools
+        if each.source is Source.HA
+        and (each.name == pool.name or any(a.overlaps(b) for a in each.networks for b in pool.networks))
+    )
+    name = next(successors, None)
+    if name is None:
+        return f"make it a pool of the `ha` plugin: {RUN_INIT}, which prints the steps (`--pool`)"
+    if pool.source is Source.IPSEC_CONF:
+        edit = f"replace {pool.addresses} with %{name} in {pool.file}, and "
+    elif pool.file is not None:
+        edit = f"delete the section `{pool.name}` under `pools` in {pool.file}, use `pools = {name}`, and "
+    else:
+        edit = ""
+    return f"the `ha` plugin's pool {name!r} replaces it: {edit}{RESTART_CHARON}"
 
 
 def check_ha_pools(ours: CharonSettings, settings: Mapping[str, str]) -> Iterator[Finding]:

@@ -122,6 +122,14 @@ def test_converted_pool_is_fine_only_once_charon_has_read_it(tmp_path: Path) -> 
 
 
 @needs_charon
+def test_remedy_names_the_edit_that_remains_of_a_conversion(tmp_path: Path) -> None:
+    conf = ROAD_WARRIORS.format(more="rightsourceip=10.10.10.0/24")
+    with running_starter(tmp_path, conf, ha_settings="pools { clients = 10.10.10.0/25 }"):
+        found = examine(configured(tmp_path), is_running=True)
+    assert any("replace 10.10.10.0/24 with %clients" in each.remedy for each in found.findings)
+
+
+@needs_charon
 def test_missing_strongswan_conf_is_not_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with running_charon(tmp_path, SITE):
         monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "elsewhere.conf"))
