@@ -91,11 +91,12 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By gateway, why it could not take the client over: a word of `obstacles.py`, a colon, particulars. Of a
     client of another gateway only this one's own refusal is known here."""
     movable: bool | None = None
-    """Of an owned client: whether some gateway has a copy with which it could take the client over now. False
-    with refusals if none could, without if no copy is there yet."""
+    """Of an owned client: whether it is protected, that is, would fail over if this gateway died now."""
     nat: str = ""
     """Of an owned client behind a NAT, unless its gateway's address moves with it: `open` if it keeps the way
     open from other gateways, `closed` if the NAT may keep them out."""
+    unprotected_because: str = ""
+    """Why `movable` is False: a word of `obstacles.py` or `no-copy`, a colon, particulars."""
 
 
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
@@ -110,6 +111,8 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     way, or have nobody to go to."""
     by: str = ""
     """Who says so: the gateway itself, or another one by the copies that it keeps."""
+    obstacle: str = ""
+    """Why no client of the gateway can fail over, including clients that gossipsa does not see."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,7 +161,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     moving: int = 0
     """Clients that are being moved to other gateways by plan, or are next, or went and are not quite gone."""
     immovable: dict[str, int] = {}
-    """Owned clients that no gateway could take over, by reason: see `obstacles.py`."""
+    """Unprotected own clients by reason (see `obstacles.py`), except those that only lack a copy. Reasons
+    other than refusals by replicas come from `rehearsal`, and are as old."""
     version: str = ""
     """The release of gossipsa."""
     rehearsal: Rehearsal | None = None

@@ -80,14 +80,22 @@ def test_changes_of_the_host_are_followed_inside(tmp_path):
     charon = SimpleNamespace(local_addresses=lambda: (v6,))
 
     async def main():
-        tell, told = trio.open_memory_channel(9)
+        found, told = trio.open_memory_channel(9)
+        listed, on_host = trio.open_memory_channel(9)
+
+        async def tell(event):
+            await (found if isinstance(event, AddressesFound) else listed).send(event)
+
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                await AddressWatch(configuration, charon, tell=tell.send).start(nursery)
+                await AddressWatch(configuration, charon, tell=tell).start(nursery)
+                assert {private, ip_address(SECONDARY)} <= (await on_host.receive()).addresses
                 ip(f"address add {V6}/64 dev eth0 nodad")
                 assert await told.receive() == AddressesFound(addresses=(public, v6), translated=(private,))
                 ip(f"address add {PUBLIC}/32 dev eth0")
                 assert await told.receive() == AddressesFound(addresses=(public, v6)), "it was only late"
+                while public not in (await on_host.receive()).addresses:
+                    pass
                 nursery.cancel_scope.cancel()
 
     trio.run(main)

@@ -72,6 +72,8 @@ class ToldAddresses:
         self._me = me
         self._own = own
         self._translated = translated
+        self._on_host: frozenset[IpAddress] | None = None
+        """None until the driver has listed the host's addresses. The in-memory kernel has no such list."""
         self._peers = peers
         self._places = places
 
@@ -89,6 +91,24 @@ class ToldAddresses:
         """Set the local addresses behind a NAT. Returns True if they changed."""
         is_new, self._translated = translated != self._translated, translated
         return is_new
+
+    def host_has(self, addresses: frozenset[IpAddress]) -> bool:
+        """Set the host's addresses. Returns True if that changes which of our IKE addresses are missing."""
+        before = list(map(self.is_missing, self.local))
+        self._on_host = addresses
+        return before != list(map(self.is_missing, self.local))
+
+    def is_missing(self, address: IpAddress) -> bool:
+        """True for one of our local IKE addresses that the host does not have."""
+        if self._on_host is None or address.is_loopback:
+            return False
+        return address not in self._on_host and address in self.local
+
+    def is_unknown(self, address: IpAddress) -> bool:
+        """True if a client's gateway address is neither one of our IKE addresses nor a service address."""
+        return (
+            self._on_host is not None and not self.is_service_address(address) and address not in self.local
+        )
 
     def as_local(self, address: IpAddress) -> IpAddress:
         """The local address for one of our public addresses; any other address unchanged."""

@@ -68,6 +68,13 @@ def prospects(client: FoundClient) -> Iterator[Remark]:
             holders, verb = ", ".join(client.roles), "has" if len(client.roles) == 1 else "have"
             yield Remark(f"{holders} {verb} a copy; nobody is taking it over")
         return
+    if reason := client.status.unprotected_because:
+        yield Remark(
+            f"it cannot be moved: if {client.owner} dies now, the client has to reconnect. {reason}",
+            is_warning=True,
+        )
+        yield Remark("docs/client-not-carried.md explains each reason")
+        return
     if client.taker:
         yield Remark(
             f"if {client.owner} died now, {client.taker} would take it over: the first copy that can"

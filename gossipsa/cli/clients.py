@@ -46,7 +46,17 @@ def _clients(options: argparse.Namespace) -> None:
         refused = tuple(client for client in clients if client.refusals)
         for line in refusals_table(refused):
             print(line)
-        behind = [client for client in clients if client.nat == _CLOSED]
+        others = [
+            (_name(client), client.remote, client.unprotected_because)
+            for client in clients
+            if client.unprotected_because and client.unprotected_because not in client.refusals.values()
+        ]
+        if others:
+            print(heading("unprotected"))
+            for line in table(("client", "outside", "because"), others):
+                print(line)
+        # A daemon of an earlier release gives no reason.
+        behind = [client for client in clients if client.nat == _CLOSED and not client.unprotected_because]
         if behind:
             print(heading("perhaps not, by a NAT that may keep others out: docs/behind-nat.md"))
             for line in table(("client", "outside"), [(_name(each), each.remote) for each in behind]):
@@ -77,13 +87,17 @@ def _name(client: ClientStatus) -> str:
 def _movable(client: ClientStatus) -> str:
     if client.movable and client.nat == _CLOSED:
         return "yes, if its NAT lets others in"
+    if client.unprotected_because:
+        return f"no ({client.unprotected_because.partition(':')[0]})"
     return {True: "yes", False: "no", None: ""}[client.movable]
 
 
 def _is_wanted(client: dict[str, Any], options: argparse.Namespace) -> bool:
     if client["role"] != _OWNER and not options.copies:
         return False
-    is_refused = client.get("movable") is False and client.get("refusals")
+    is_refused = client.get("movable") is False and (
+        client.get("refusals") or client.get("unprotected_because")
+    )
     if options.cannot_be_moved and not is_refused and client.get("nat") != _CLOSED:
         return False
     return not options.text or is_like(client, options.text)

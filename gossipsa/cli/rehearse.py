@@ -45,6 +45,8 @@ def _rehearse(options: argparse.Namespace) -> None:
     if rehearsal.by != rehearsal.gateway and not rehearsal.clients:
         print(warning(f"{name} does not answer, and {rehearsal.by} has no copies of clients of it"))
         return
+    if rehearsal.obstacle:
+        print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
     carried, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
     print(f"if {name} died now: {carried} of its {rehearsal.clients} clients would be carried, {left} not")
     if rehearsal.by != rehearsal.gateway:

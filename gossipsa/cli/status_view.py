@@ -36,6 +36,13 @@ def render_status(status: GatewayStatus, *, all_clients: bool) -> Iterator[str]:
     if all_clients and any(client.refusals for client in status.clients):
         yield heading("clients that some gateway could not take over")
         yield from refusals_table(status.clients)
+    unprotected = [client for client in status.clients if client.unprotected_because] if all_clients else []
+    if unprotected:
+        yield heading("unprotected clients")
+        rows = [
+            (each.client[:12], each.identity or each.remote, each.unprotected_because) for each in unprotected
+        ]
+        yield from table(("client", "identity", "because"), rows)
     if status.counts:
         yield heading("events since the start")
         yield from table(("event", "count"), sorted(status.counts.items()), right="count")
@@ -83,7 +90,7 @@ def _problems(status: GatewayStatus, *, all_clients: bool) -> Iterator[str]:
     if status.immovable:
         more = "" if all_clients else " (`gossipsa status --all` names them)"
         yield warning(summarise(status.immovable) + more)
-    behind = sum(client.nat == "closed" for client in status.clients)
+    behind = sum(client.nat == "closed" and not client.unprotected_because for client in status.clients)
     if behind:
         which = "1 client is behind a NAT" if behind == 1 else f"{behind} clients are behind NATs"
         yield warning(f"{which} that may keep other gateways out: docs/behind-nat.md")

@@ -25,7 +25,6 @@ from gossipsa.doors.open_doors import Knocked, OpenDoors
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
-from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.leases.address_book import AddressBook
 from gossipsa.leases.kept_addresses import KeptAddresses
@@ -33,6 +32,7 @@ from gossipsa.message_ids.used import UsedMessageIds
 from gossipsa.message_ids.windows import IkeWindows
 from gossipsa.movability.fitness import Fitness
 from gossipsa.movability.news import Movability
+from gossipsa.movability.protection import Protection
 from gossipsa.moves.called_owners import CalledOwners
 from gossipsa.moves.calls_back import CallsBack
 from gossipsa.moves.handovers import Handovers
@@ -150,6 +150,7 @@ class Clients:
         self._open_doors = OpenDoors(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )
+        self.protection = Protection(addresses=told_addresses, doors=self._open_doors)
         self._announcer = Announcer(shared)
         standing_by = StandingBy()
         self._coordinator = Coordinator(
@@ -285,11 +286,7 @@ class Clients:
 
     def nat_of(self, owned: OwnedRecord) -> str:
         """`ClientStatus.nat` of an own client."""
-        ike_sa = owned.record.state.ike_sa
-        is_behind_nat = ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT
-        if not is_behind_nat or self._told_addresses.moves_with_address(owned.record):
-            return ""
-        return "open" if self._open_doors.is_kept_open(owned.record.client) else "closed"
+        return self.protection.nat_of(owned)
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """Looks for what an earlier boot owned; `is_alone` if there is no gateway to ask."""
@@ -386,12 +383,14 @@ class Clients:
                     for address in owned.record.virtual_addresses
                 )
                 self._own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                self.fitness.means_changed()
+                self.fitness.ike_daemon_is(there=True)
+                self.protection.ike_daemon_obstacle = event.obstacle
                 self._unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped():
                 self._has_ike_daemon = False
                 self._takeovers.ike_daemon_is(there=False, now_ns=now_ns)
                 self.service_addresses.ike_daemon_is(there=False)
+                self.fitness.ike_daemon_is(there=False)
                 self._outbox.report("ike-daemon-stopped")
             case inputs.ClientsChecked():
                 self.fitness.checked(event)
@@ -399,6 +398,9 @@ class Clients:
                 self._planned_moves.wish(event, now_ns=now_ns)
             case inputs.AddressesFound(translated=translated):
                 if self._told_addresses.translate_to(translated):
+                    self.fitness.means_changed()
+            case inputs.HostAddressesListed(addresses=on_host):
+                if self._told_addresses.host_has(on_host):
                     self.fitness.means_changed()
             case inputs.Observed(report=report):
                 self._outbox.do(report)
@@ -431,6 +433,8 @@ class Clients:
                 self._replicator.hear_counters_acknowledged(sender, number, now_ns=now_ns)
             case replication.TellVerdicts(number=number):
                 self._replicator.hear_verdicts(sender, message)
+                for verdict in message.verdicts:
+                    self.protection.hear_verdict(self._replicator.get(verdict.client), sender, verdict)
                 self._outbox.send(sender.gateway, replication.AcknowledgeVerdicts(number=number))
             case replication.AcknowledgeVerdicts(number=number):
                 self.fitness.hear_acknowledgement(sender, number, now_ns=now_ns)

@@ -17,6 +17,7 @@ from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.mesh.mesh_port import MeshPort
 from gossipsa.mesh.mesh_view import MeshView
 from gossipsa.mesh.questions import AskGateway
+from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.packed_record import PackedRecord
 from gossipsa.replication.record import ClientRecord, Version
 from gossipsa.replication.replicator import Replicator
@@ -39,10 +40,20 @@ from gossipsa.wire.keyring import Keyring
 
 _OWNER_ROLE, _REPLICA_ROLE = "owner", "replica"
 _DESCRIBED_MAX = 1_024
+_FOUND_BY_OWNER = tuple(
+    obstacle.value
+    for obstacle in (
+        Obstacle.LIBIPSEC,
+        Obstacle.NO_HA_PLUGIN,
+        Obstacle.UNKNOWN_ADDRESS,
+        Obstacle.BEHIND_NAT,
+        Obstacle.NOT_CHECKED,
+    )
+)
 
-_Aspect = tuple[Version, str, int, bool | None, tuple[tuple[str, str], ...], str]
-"""All that a client's status follows from: version of its record, role, acknowledged copies, whether it can
-be moved, who refuses it, and what its NAT does."""
+_Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str]
+"""All that a client's status follows from: version of its record, role, acknowledged copies, why it is
+unprotected (None for a copy), who refuses it, and what its NAT does."""
 
 
 class Inspection:
@@ -75,7 +86,14 @@ class Inspection:
         self._history = History(me.gateway)
         self._takeovers = Takeovers(me.gateway)
         self._rehearsal: Rehearsal | None = None
-        self._plan = SuccessionPlan(own=me.gateway, mesh=mesh, replicator=replicator, store=store)
+        self._plan = SuccessionPlan(
+            own=me.gateway,
+            mesh=mesh,
+            replicator=replicator,
+            store=store,
+            protection=clients.protection,
+            is_checked=clients.fitness.is_checked,
+        )
 
     @property
     def name(self) -> GatewayName:
@@ -192,12 +210,19 @@ class Inspection:
             draining_because=tuple(reason.value for reason in self._emptying.reasons),
             settled=self._clients.has_settled,
             moving=self._clients.moving,
-            immovable={
-                obstacle.value: count for obstacle, count in sorted(self._replicator.immovable.counts.items())
-            },
+            immovable=self._unprotected(),
             rehearsal=self._rehearsal,
             addresses=self._clients.service_addresses.statuses(now_ns=now_ns),
         )
+
+    def _unprotected(self) -> dict[str, int]:
+        """`GatewayStatus.immovable`."""
+        counts = Counter(
+            {obstacle.value: count for obstacle, count in self._replicator.immovable.counts.items()}
+        )
+        if self._rehearsal is not None:
+            counts |= Counter({word: self._rehearsal.left.get(word, 0) for word in _FOUND_BY_OWNER})
+        return dict(sorted(counts.items()))
 
     def client_statuses(self) -> tuple[ClientStatus, ...]:
         """Of our own clients, then of others'."""
@@ -241,9 +266,9 @@ class Inspection:
         owned = self._replicator.get(client)
         if owned is not None:
             refusals = tuple((holder.gateway, reason) for holder, reason in sorted(owned.refusals.items()))
-            copies, is_movable = len(owned.acknowledged_by()), owned.usable_copies() > 0
+            copies, unprotected = len(owned.acknowledged_by()), self._plan.why_unprotected(owned)
             nat = self._clients.nat_of(owned)
-            aspect = (owned.record.version, _OWNER_ROLE, copies, is_movable, refusals, nat)
+            aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat)
             return self._describe(client, aspect, owned.record)
         kept = self._store.peek(client)
         if kept is None:
@@ -322,7 +347,7 @@ def _age_s(since_ns: int, now_ns: int) -> float:
 
 
 def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
-    _, role, acknowledged, is_movable, refusals, nat = aspect
+    _, role, acknowledged, unprotected, refusals, nat = aspect
     ike_sa = record.state.ike_sa
     return ClientStatus(
         client=record.client.hex(),
@@ -340,6 +365,7 @@ def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
         identity=identity_text(ike_sa.remote_eap_identity or ike_sa.remote_identity),
         connection=ike_sa.connection,
         refusals=dict(refusals),
-        movable=is_movable,
+        movable=None if unprotected is None else not unprotected,
+        unprotected_because=unprotected or "",
         nat=nat,
     )

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.mesh.mesh_view import MeshView
+from gossipsa.movability.protection import Protection
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.packed_record import PackedRecord
@@ -16,26 +17,49 @@ from gossipsa.status import CopyStatus, Rehearsal
 
 NO_COPY = "no-copy"
 """Beside the words of `obstacles.py`: nobody has a copy that could be used, or not yet."""
+_NO_COPY = f"{NO_COPY}: no live standby has the client's latest state"
+_NOT_CHECKED = Obstacle.NOT_CHECKED.because(
+    "the standby has not checked whether it could take the client over; its charon may be down or starting"
+)
 
 
 class SuccessionPlan:
     """The order that `Turns` follows, and the copies that count, looked at before it matters."""
 
     def __init__(
-        self, *, own: GatewayName, mesh: MeshView, replicator: Replicator, store: RecordStore
+        self,
+        *,
+        own: GatewayName,
+        mesh: MeshView,
+        replicator: Replicator,
+        store: RecordStore,
+        protection: Protection | None = None,
+        is_checked: Callable[[ClientId], bool] = lambda _: True,
     ) -> None:
+        self._protection = protection
+        self._is_checked = is_checked
         self._own = own
         self._mesh = mesh
         self._replicator = replicator
         self._store = store
 
     def taker(self, owned: OwnedRecord) -> GatewayName | None:
-        """The first living replica that could, in takers' order."""
-        able = owned.takers()
+        """The first live standby, in takeover order, that has checked its copy and accepts the client."""
+        able = [holder for holder in owned.takers() if not owned.copies[holder].is_unchecked]
         return next(
             (holder.gateway for holder in owned.record.replicas if holder in able and self._is_there(holder)),
             None,
         )
+
+    def why_unprotected(self, owned: OwnedRecord) -> str:
+        """Why an own client would not fail over now, as `word: particulars`; empty if it would."""
+        if owned.obstacle() is not None:
+            return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
+        if self._protection is not None and (reason := self._protection.obstacle(owned)):
+            return reason
+        if self.taker(owned) is not None:
+            return ""
+        return _NOT_CHECKED if any(map(self._is_there, owned.takers())) else _NO_COPY
 
     def copies(self, owned: OwnedRecord) -> tuple[CopyStatus, ...]:
         """Every copy, and why one could not be used."""
@@ -47,6 +71,8 @@ class SuccessionPlan:
                 because = f"{NO_COPY}: the gateway does not answer, or began anew"
             elif not because and holder not in current:
                 because = f"{NO_COPY}: the latest version is on its way"
+            elif not because and owned.copies[holder].is_unchecked:
+                because = _NOT_CHECKED
             copies.append(CopyStatus(gateway=holder.gateway, usable=not because, because=because))
         others = (holder for holder in owned.refusals if holder not in owned.record.replicas)
         for holder in others:
@@ -64,13 +90,13 @@ class SuccessionPlan:
         for client in self._replicator.clients():
             owned = self._replicator.get(client)
             if owned is not None:
-                taker = self.taker(owned)
-                if taker is not None:
-                    carried[taker] += 1
+                if reason := self.why_unprotected(owned):
+                    left[NO_COPY if reason is _NO_COPY else Obstacle.of(reason)] += 1
                 else:
-                    left[owned.obstacle() or NO_COPY] += 1
+                    carried[self.taker(owned) or ""] += 1
             yield None
-        yield _rehearsal(gateway, carried, left, by=self._own)
+        obstacle = self._protection.ike_daemon_obstacle if self._protection is not None else ""
+        yield _rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle)
 
     def _rehearse_by_copies(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         carried: Counter[str] = Counter()
@@ -79,10 +105,16 @@ class SuccessionPlan:
             kept = self._store.peek(client)
             if kept is not None and kept.owner == gateway:
                 taker = self._first_of(kept)
-                if taker is not None:
+                reason = kept.obstacle or ("" if self._is_checked(client) else _NOT_CHECKED)
+                if not reason and self._protection is not None:
+                    reason = self._protection.obstacle_of_copy(kept.unpack())
+                if taker is None:
+                    left[Obstacle.of(reason) if reason else NO_COPY] += 1
+                elif not reason:
                     carried[taker] += 1
                 else:
-                    left[Obstacle.of(kept.obstacle) if kept.obstacle else NO_COPY] += 1
+                    # If we refuse it, another replica may not. Only the owner has their verdicts.
+                    left[Obstacle.NOT_CHECKED if kept.obstacle else Obstacle.of(reason)] += 1
             yield None
         yield _rehearsal(gateway, carried, left, by=self._own)
 
@@ -100,11 +132,14 @@ class SuccessionPlan:
         return self._mesh.is_live(holder.gateway) and self._mesh.holder(holder.gateway) == holder
 
 
-def _rehearsal(gateway: GatewayName, carried: Counter[str], left: Counter[str], *, by: str) -> Rehearsal:
+def _rehearsal(
+    gateway: GatewayName, carried: Counter[str], left: Counter[str], *, by: str, obstacle: str = ""
+) -> Rehearsal:
     return Rehearsal(
         gateway=gateway,
         clients=carried.total() + left.total(),
         carried=dict(sorted(carried.items())),
         left={str(reason): count for reason, count in sorted(left.items())},
         by=by,
+        obstacle=obstacle,
     )

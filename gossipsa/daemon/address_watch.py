@@ -19,6 +19,7 @@ from gossipsa.core.inputs import (
 )
 from gossipsa.daemon.address_holder import AddressHolder
 from gossipsa.daemon.counts import Counts
+from gossipsa.daemon.host_address_list import follow_host_addresses
 from gossipsa.daemon.ike_daemon import IkeDaemon
 from gossipsa.daemon.mesh_address import MeshAddress
 from gossipsa.daemon.own_addresses import OwnAddresses
@@ -69,6 +70,8 @@ class AddressWatch:
         if self._configuration.gateway.addresses.has_any and self._configuration.xfrm is not None:
             self._holder = self._open_holder(self._configuration)
             nursery.start_soon(self._holder.run)
+        if self._configuration.xfrm is not None:
+            await nursery.start(follow_host_addresses, self._tell)
         if self._of_clients is not None:
             await nursery.start(self._of_clients.follow, self._take_addresses)
         if self._of_mesh is not None:

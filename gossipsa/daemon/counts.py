@@ -43,7 +43,6 @@ class Count(StrEnum):
 _UNSENT = {
     Count.DATAGRAMS_UNSENT: "mesh datagram",
     Count.FRAMES_DROPPED: "mesh message",
-    Count.STREAM_CONNECTS_FAILED: "TCP SYN",
     Count.IKE_PROBES_UNSENT: "liveness probe",
     Count.IKE_MESSAGES_UNSENT: "IKE message",
     Count.ANNOUNCEMENTS_UNSENT: "ARP or neighbour announcement",

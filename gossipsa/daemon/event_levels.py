@@ -64,6 +64,7 @@ WARNINGS = frozenset(
         "owner-contested",
         "record-refused",
         "record-unusable",
+        "rekey-overdue",
         "rekey-refused",
         "reload-refused",
         "restart-needed",

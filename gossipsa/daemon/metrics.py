@@ -65,10 +65,15 @@ def metric_families(
             "role",
             {**dict.fromkeys(_ROLES, 0), **status.roles},
         ),
-        _family("copies", "Own clients by acknowledged copies that can be used.", "copies", status.copies),
+        _family(
+            "copies",
+            "Own clients by acknowledged copies that no replica has refused.",
+            "copies",
+            status.copies,
+        ),
         _family(
             "immovable_clients",
-            "Own clients that no other gateway could take over, by reason.",
+            "Unprotected own clients, by reason.",
             "reason",
             {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in Obstacle},
         ),
@@ -80,7 +85,7 @@ def metric_families(
         ),
         _family(
             "rehearsal_left_clients",
-            "Own clients that would have to connect anew if this gateway died now, by reason.",
+            "Own clients that would have to reconnect if this gateway died now, by reason.",
             "reason",
             rehearsal.left if rehearsal is not None else {},
         ),

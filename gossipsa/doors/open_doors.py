@@ -71,6 +71,10 @@ class OpenDoors:
         """True for an own client beside which a helper runs: whoever takes it over can reach it."""
         return client in self._own
 
+    def has_any(self, client: ClientId) -> bool:
+        """True for another gateway's client that keeps a pinhole open for us."""
+        return client in self._doors
+
     def of(self, client: ClientId, *, now_ns: int) -> tuple[Endpoint, ...]:
         """Those that are open, the oldest first."""
         known = self._doors.get(client, {})

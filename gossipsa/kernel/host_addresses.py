@@ -6,6 +6,7 @@ import socket
 import struct
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv6Network, ip_address
 from typing import NamedTuple
 
@@ -126,14 +127,14 @@ def read_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
         raise KernelError(f"addresses of the host: {error}", errno=error.errno or 0) from None
 
 
-async def ask_host_addresses() -> tuple[HostAddress, ...]:
+async def ask_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
     """The same, in a thread, and until there is an answer.
 
     While interfaces are made or deleted, by the hundred perhaps, the kernel can take seconds for it.
     """
     while True:
         with suppress(KernelError):
-            return await trio.to_thread.run_sync(read_host_addresses)
+            return await trio.to_thread.run_sync(partial(read_host_addresses, every=every))
         await trio.sleep(_RETRY_S)
 
 

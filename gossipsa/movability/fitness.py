@@ -3,7 +3,8 @@
 A copy counts only where its client can be taken over. Each record is looked at when it comes, and again when
 our IKE daemon has another configuration, or we have other addresses. Its owner is told why we could not take
 the client, and when that is over. What the core cannot tell itself it asks of the driver, some clients at a
-time. Until an answer comes the copy counts.
+time. If the answer is late, or the IKE daemon is down, the owner is told that the copy is not checked. Such a
+copy does not count as protection, but a takeover is still tried with it.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from gossipsa.core.inputs import ClientsChecked
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
+from gossipsa.movability.unchecked import UncheckedCopies
 from gossipsa.replication.counter_delivery import CounterDelivery
 from gossipsa.replication.demands import demands_of
 from gossipsa.replication.messages import TellVerdicts, Verdict, in_parts
@@ -29,6 +31,8 @@ _LOOKED_AT_AT_ONCE = 32
 _MEANS_SETTLE_NS = 4_000_000_000
 """An IKE daemon that has just started loads its connections one after the other: what it lacks meanwhile
 would have thousands of copies made elsewhere, and dropped again."""
+_RETRY_NS = 30_000_000_000
+"""Between further tries to check copies that the driver could not check."""
 _TOLD_AT_ONCE = 64
 """A reason can be long."""
 _NEW_MEANS = ClientId(b"")
@@ -43,6 +47,11 @@ class Fitness(Part):
         self._ike_port = shared.settings.ike_port
         self._resend_interval_ns = shared.settings.replication.resend_interval_ns
         self._to_look_at: dict[ClientId, None] = {}
+        self._arrived: dict[ClientId, None] = {}
+        """New, changed or unchecked copies. They are looked at first, also while new means settle."""
+        self._unchecked = UncheckedCopies()
+        self._retry_ns = 0
+        self._has_ike_daemon = True
         self._being_checked: dict[ClientId, Epoch] | None = None
         """Whom the driver was asked about, and has not answered for."""
         self._means = 0
@@ -64,21 +73,36 @@ class Fitness(Part):
 
     def kept(self, clients: Iterable[ClientId]) -> None:
         """New or newer records came."""
-        self._to_look_at.update(dict.fromkeys(clients))
+        arrived = dict.fromkeys(clients)
+        self._arrived.update(arrived)
+        self._unchecked.add(arrived)
+
+    def is_checked(self, client: ClientId) -> bool:
+        """False for a copy of which it is not known whether we could take its client over."""
+        return client not in self._unchecked
+
+    def ike_daemon_is(self, *, there: bool) -> None:
+        """Without an IKE daemon no copy can be checked, and earlier results do not hold."""
+        self._has_ike_daemon = there
+        if there:
+            self.means_changed()
+        else:
+            self.kept(self._store.clients())
 
     def means_changed(self) -> None:
         """IKE daemon or addresses are not what they were."""
         self._means += 1
         self._has_new_means = True
         self._to_look_at.update(dict.fromkeys(self._store.clients()))
+        self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
 
     def checked(self, event: ClientsChecked) -> None:
-        """The driver found out. It leaves out whom it could not find out about: they wait for new means."""
+        """The driver found out. Clients that it leaves out stay unchecked, and are tried again later."""
         asked, self._being_checked = self._being_checked or {}, None
-        for client, reason in event.reasons:
-            kept = self._store.peek(client)
-            if kept is not None and client in asked:
-                self._judge(client, reason)
+        reasons = dict(event.reasons) if self._has_ike_daemon else {}
+        for client in asked:
+            if client in self._store:
+                self._conclude(client, reasons.get(client))
 
     def failed(self, client: ClientId, reason: str) -> None:
         """It was tried, and could not be done for a reason that lies in the client."""
@@ -101,8 +125,16 @@ class Fitness(Part):
             self._settled_ns = None
             for delivery in self._deliveries.values():
                 delivery.add(_NEW_MEANS)
+        if now_ns >= self._retry_ns:
+            self._retry_ns = now_ns + _RETRY_NS
+            self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
         if self._can_look():
             self._look()
+        for client in self._unchecked.take_due(now_ns=now_ns):
+            if (kept := self._store.peek(client)) is None:
+                self._unchecked.remove(client)
+            else:
+                self._delivery(kept.owner).add(client)
         for owner, delivery in self._deliveries.items():
             if self._can_be_told(owner):
                 self._tell(owner, delivery, now_ns)
@@ -110,6 +142,7 @@ class Fitness(Part):
     def next_deadline_ns(self) -> int | None:
         return earliest(
             self._settled_ns,
+            self._unchecked.next_deadline_ns(),
             self._now_ns if self._can_look() else None,
             *[
                 delivery.next_deadline_ns()
@@ -123,16 +156,19 @@ class Fitness(Part):
         return self._peers.is_live(owner) and self._peers.level(owner) >= TellVerdicts.NEW_AT
 
     def _can_look(self) -> bool:
-        return bool(self._to_look_at) and self._being_checked is None and self._settled_ns is None
+        has_work = self._arrived or (self._to_look_at and self._settled_ns is None)
+        return bool(has_work) and self._being_checked is None and self._has_ike_daemon
 
     def _look(self) -> None:
         """Judges some clients, or has the driver find out."""
         asked: dict[ClientId, ClientState] = {}
         epochs: dict[ClientId, Epoch] = {}
-        for client in tuple(islice(self._to_look_at, _LOOKED_AT_AT_ONCE)):
-            del self._to_look_at[client]
+        for client in tuple(islice(self._arrived or self._to_look_at, _LOOKED_AT_AT_ONCE)):
+            self._arrived.pop(client, None)
+            self._to_look_at.pop(client, None)
             kept = self._store.peek(client)
             if kept is None:
+                self._unchecked.remove(client)
                 continue
             record = self._store.get(client)
             assert record is not None
@@ -140,13 +176,13 @@ class Fitness(Part):
             # Not its gateway's address: a client that moves to another one makes no work for its replicas.
             demands = hash((self._means, state if isinstance(state, str) else demands_of(state)))
             if kept.demands == demands:
-                if kept.obstacle:
+                if self._unchecked.remove(client) or kept.obstacle:
                     # Its owner may be another one, or another boot.
                     self._delivery(kept.owner).add(client)
                 continue
             kept.demands = demands
             if isinstance(state, str):
-                self._judge(client, state)
+                self._conclude(client, state)
             else:
                 asked[client], epochs[client] = state, record.epoch
         if asked:
@@ -162,6 +198,11 @@ class Fitness(Part):
                 f"no IPv{ike_sa.remote.address.version} address of the IKE daemon is known here: "
                 "name it in `[ike] addresses`"
             )
+        if self._told_addresses.is_missing(own):
+            return Obstacle.NO_ADDRESS.because(
+                f"the IKE address {own} is not on this host: correct `[ike] addresses`, and behind a NAT "
+                "name the public address in `[ike] public_addresses`"
+            )
         if not self._told_addresses.is_unmoved(record, own) and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         ):
@@ -171,6 +212,20 @@ class Fitness(Part):
         local = local_endpoint(ike_sa.remote, own, ike_port=self._ike_port)
         return with_endpoints(record.state, local=local, remote=ike_sa.remote)
 
+    def _conclude(self, client: ClientId, reason: str | None) -> None:
+        """Take the result of a check: an obstacle, an empty text for none, or None if there is no result."""
+        is_settling = self._settled_ns is not None
+        # While new means settle only a success counts: the IKE daemon may still be loading its connections.
+        if reason is not None and not (reason and is_settling):
+            self._judge(client, reason)
+            return
+        kept = self._store.peek(client)
+        assert kept is not None
+        kept.demands = 0
+        self._unchecked.add((client,))
+        if is_settling:
+            self._to_look_at[client] = None
+
     def _judge(self, client: ClientId, reason: str) -> None:
         kept = self._store.peek(client)
         assert kept is not None
@@ -178,7 +233,9 @@ class Fitness(Part):
             reason = Obstacle.OTHER.because(reason.removeprefix(f"{Obstacle.OTHER}: "))
         if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
             self._able[client] = None
-        if kept.obstacle or reason:
+        # A newer record may wait for its own check.
+        was_overdue = client not in self._arrived and self._unchecked.remove(client)
+        if kept.obstacle or reason or was_overdue:
             self._store.note_obstacle(client, reason)
             self._delivery(kept.owner).add(client)
 
@@ -197,7 +254,12 @@ class Fitness(Part):
             for client in part:
                 kept = self._store.peek(client)
                 if kept is not None and kept.owner == owner:
-                    verdicts.append(Verdict(client=client, epoch=kept.epoch, reason=kept.obstacle))
+                    is_unchecked = self._unchecked.is_overdue(client)
+                    verdicts.append(
+                        Verdict(
+                            client=client, epoch=kept.epoch, reason=kept.obstacle, is_unchecked=is_unchecked
+                        )
+                    )
             self._messages += 1
             message = TellVerdicts(
                 number=self._messages, verdicts=tuple(verdicts), has_new_means=_NEW_MEANS in part

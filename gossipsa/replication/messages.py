@@ -143,6 +143,8 @@ class Verdict(Value, frozen=True):
     """Of the record that was looked at."""
     reason: Annotated[str, Meta(max_length=REASON_CHARACTERS_MAX)]
     """Why not: see obstacles.py. An empty text if it could."""
+    is_unchecked: bool = False
+    """True if the replica could not find out yet. Its copy is kept, but does not count as protection."""
 
 
 class TellVerdicts(Value, frozen=True, tag=60):

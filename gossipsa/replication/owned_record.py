@@ -26,6 +26,8 @@ class Copy(msgspec.Struct, gc=False):
     """One for each key, those of no lanes too."""
     has_lanes: bool = False
     """True if it had a copy under the epoch before, and so lanes of the keys there were."""
+    is_unchecked: bool = False
+    """True while the replica reports that it has not checked whether it could take the client over."""
 
 
 class OwnedRecord(msgspec.Struct, gc=False):

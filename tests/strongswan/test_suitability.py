@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable
 from ipaddress import IPv4Address, ip_address
 
@@ -147,3 +148,23 @@ def test_the_reason_of_a_long_message_is_counted_as_such(state: ClientState) -> 
     with pytest.raises(CharonRefusedError) as raised:
         check_client(wide, means())
     assert Obstacle.of(str(raised.value)) is Obstacle.TOO_LONG
+
+
+@pytest.mark.parametrize(
+    ("plugins", "word"),
+    [({"vici"}, Obstacle.NO_HA_PLUGIN), ({"vici", "ha", "kernel-libipsec"}, Obstacle.LIBIPSEC)],
+)
+def test_plugins_that_rule_out_every_takeover(state: ClientState, plugins: set[str], word: Obstacle) -> None:
+    check_client(state, dataclasses.replace(means(), plugins=frozenset({"vici", "ha"})))
+    with pytest.raises(CharonRefusedError, match=f"^{word}: "):
+        check_client(state, dataclasses.replace(means(), plugins=frozenset(plugins)))
+
+
+@pytest.mark.parametrize(
+    "algorithm",
+    [{"encryption": 3}, {"encryption": 23}, {"integrity": 5}, {"integrity": 8}, {"prf": 4}, {"prf": 8}],
+    ids=["3DES", "Camellia", "AES-XCBC", "AES-CMAC", "PRF-AES-XCBC", "PRF-AES-CMAC"],
+)
+def test_unsupported_ike_algorithms_are_named(state: ClientState, algorithm: dict[str, int]) -> None:
+    with pytest.raises(CharonRefusedError, match="algorithms of the IKE_SA: .*; use AES or ChaCha20"):
+        check_client(ike(**algorithm)(state), means())
