@@ -166,5 +166,5 @@ def test_plugins_that_rule_out_every_takeover(state: ClientState, plugins: set[s
     ids=["3DES", "Camellia", "AES-XCBC", "AES-CMAC", "PRF-AES-XCBC", "PRF-AES-CMAC"],
 )
 def test_unsupported_ike_algorithms_are_named(state: ClientState, algorithm: dict[str, int]) -> None:
-    with pytest.raises(CharonRefusedError, match="algorithms of the IKE_SA: .*; use AES or ChaCha20"):
+    with pytest.raises(CharonRefusedError, match=r"algorithms of the IKE_SA: .*; use AES or ChaCha20"):
         check_client(ike(**algorithm)(state), means())
