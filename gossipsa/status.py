@@ -173,6 +173,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """While clients of others are taken over."""
     findings: tuple[Finding, ...] = ()
     """What the gateway found wrong with itself when it looked last, as `gossipsa doctor` does."""
+    address_clashes: tuple[str, ...] = ()
+    """Virtual IPs that a client of this gateway shares with another client now; at most 64."""
 
     @property
     def owned(self) -> int:

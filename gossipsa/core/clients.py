@@ -263,6 +263,11 @@ class Clients:
         return self._adoption.has_settled
 
     @property
+    def address_clashes(self) -> tuple[str, ...]:
+        """The virtual IPs that a client of ours shares with another client now."""
+        return self._addresses.clashes()
+
+    @property
     def moving(self) -> int:
         """Own clients that are being moved by plan, or are next."""
         return len(self._handovers)

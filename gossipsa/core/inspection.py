@@ -212,6 +212,7 @@ class Inspection:
             moving=self._clients.moving,
             immovable=self._unprotected(),
             rehearsal=self._rehearsal,
+            address_clashes=self._clients.address_clashes,
             addresses=self._clients.service_addresses.statuses(now_ns=now_ns),
         )
 
