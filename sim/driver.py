@@ -104,6 +104,9 @@ class Driver:
                 self._in_order(effect.client, lambda: self._route(effect))
             case effects.DeleteUnusedRoutes():
                 self._clock.after(self._step_ns(), self._delete_unused_routes)
+            case effects.NoteClientNetworks():
+                # Simulated hosts have no default route.
+                pass
             case effects.KeepAddresses():
                 # Clients bring their virtual addresses along: there are no pools.
                 pass

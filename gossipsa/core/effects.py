@@ -201,6 +201,18 @@ class RouteClient(Effect, frozen=True):
     """See `ClientRecord.route_generation`."""
 
 
+class NoteClientNetworks(Effect, frozen=True):
+    """A record that this gateway owns or replicates has a new owner or new networks. Never answered.
+
+    It precedes the client's installation, so that the driver can guard the traffic between the clients of
+    one home gateway.
+    """
+
+    home: GatewayName
+    owner: Holder
+    state: ClientState
+
+
 class DeleteUnusedRoutes(Effect, frozen=True):
     """Delete every route of ours that no client needs: an earlier boot left it, and whoever could tell of its
     client is gone."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import TypeVar
 
 import msgspec
@@ -266,6 +267,8 @@ class Backends:
                 wanted[client] = self._routed[client] = routes
                 outdated[client] = tuple(each for each in released if each not in self._destinations)
         reasons = await self.for_clients(self._add_routes, wanted)
+        returned = {client: self._destinations.of(client) for client in states}
+        reasons = await self.for_clients(self.kernel.end_departures, returned) | reasons
         return await self.for_clients(self.kernel.delete_routes, outdated) | reasons
 
     async def _add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
@@ -301,6 +304,11 @@ class Backends:
                 inherited.pop(destination, None)
         return await self.for_clients(self.kernel.delete_routes, unused)
 
+    async def guard_departing(self, states: Mapping[ClientId, ClientState], *, lasting: bool) -> Reasons:
+        """Keep traffic for clients off the default route, before their policies are deleted."""
+        routes = {client: client_routes(state) for client, state in states.items()}
+        return await self.for_clients(partial(self.kernel.guard_departing, lasting=lasting), routes)
+
     async def guard_departed(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """See to it that what still comes here for clients that are gone does not leave unencrypted."""
         routes = {client: client_routes(state) for client, state in states.items()}
@@ -312,10 +320,11 @@ class Backends:
         return await self._call(self.kernel.delete_routes, unused)
 
     async def delete_policies(self, states: Mapping[ClientId, ClientState]) -> Reasons:
-        """Delete what an IKE daemon that died left of clients, but nothing of others who are served here."""
+        """Delete the policies and routes that a dead IKE daemon left, except those of served clients."""
         blocks, _ = blocks_of(states)
         own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
-        return await self.for_traffic(self.kernel.delete_outbound_policies, own)
+        reasons = await self.for_traffic(self.kernel.delete_outbound_policies, own)
+        return await self.for_traffic(self.kernel.delete_ike_routes, own) | reasons
 
     def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:
         """Those that touch no traffic of others; all, if the client is served here itself."""

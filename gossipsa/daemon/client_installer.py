@@ -19,7 +19,14 @@ from gossipsa.core.effects import (
     RouteClient,
     UnblockClient,
 )
-from gossipsa.core.inputs import ClientActivated, ClientFailed, ClientInstalled, ClientRemoved, Input
+from gossipsa.core.inputs import (
+    ClientActivated,
+    ClientFailed,
+    ClientInstalled,
+    ClientRemoved,
+    Input,
+    RouteInherited,
+)
 from gossipsa.daemon.backends import Backends, Reasons, only, without
 from gossipsa.daemon.client_parts import (
     blocks_of,
@@ -29,6 +36,7 @@ from gossipsa.daemon.client_parts import (
 )
 from gossipsa.daemon.ike_daemon import ActivateClient as IkeActivation
 from gossipsa.daemon.ike_daemon import ImportClient
+from gossipsa.daemon.network_guards import NetworkGuards
 from gossipsa.daemon.packet_limits import lane_limit
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
@@ -53,10 +61,16 @@ class ClientInstaller:
     """Carries out effects in batches of one kind, no client twice in a batch.
 
     Activation and removal have two parts, so that the kernel's part never waits for the IKE daemon.
+
+    Args:
+        guards: keeps traffic between clients from leaving unencrypted once they are on different gateways.
     """
 
-    def __init__(self, backends: Backends, *, report: Callable[[Report], None]) -> None:
+    def __init__(
+        self, backends: Backends, *, report: Callable[[Report], None], guards: NetworkGuards | None = None
+    ) -> None:
         self._backends = backends
+        self._guards = guards
         self._report = report
         self._installed: dict[ClientId, None] = {}
         """Clients that are blocked until they have answered."""
@@ -86,6 +100,9 @@ class ClientInstaller:
         traffic, unblockable = blocks_of(without(states, reasons))
         reasons |= unblockable
         reasons |= self._backends.in_use(traffic)
+        if self._guards is not None:
+            # Before the import: from then on the kernel decrypts and forwards the clients' packets.
+            reasons |= await self._guards.guard_arriving(without(states, reasons))
         blocks = without(traffic, reasons)
         reasons |= await self._backends.block(blocks)
 
@@ -215,7 +232,10 @@ class ClientInstaller:
     async def remove(self, batch: Sequence[RemoveClient]) -> tuple[Input, ...]:
         """Second part: the rest, without a word to the client."""
         states = {effect.client: effect.state for effect in batch}
-        reasons = await self._clear_away(states, self._take_first_reasons(states))
+        own = [client for client, state in states.items() if self._guards and self._guards.is_own(state)]
+        if self._guards is not None and own:
+            await self._guards.guard_own()
+        reasons = await self._clear_away(states, self._take_first_reasons(states), own=own)
         for client in reasons:
             self._last_counters.pop(client, None)
         return tuple(
@@ -250,7 +270,11 @@ class ClientInstaller:
                 self._backends.raise_generation(effect.client, effect.generation)
         self._report_routes(await self._backends.route(here, moved=False))
         self._report_routes(await self._backends.delete_routes(gone))
-        return ()
+        return tuple(
+            RouteInherited(client=effect.client, generation=generation)
+            for effect in batch
+            if (generation := self._backends.generation_of(effect.client)) > effect.generation
+        )
 
     def is_outdated(self, client: ClientId, state: ClientState) -> bool:
         """True if a client needs other routes than it has from us."""
@@ -283,18 +307,23 @@ class ClientInstaller:
         ids = {client: sa_ids(state) for client, state in states.items()}
         return await self._backends.for_clients(self._backends.kernel.delete_sas, ids)
 
-    async def _clear_away(self, states: States, undeleted: Reasons) -> Reasons:
+    async def _clear_away(
+        self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
+    ) -> Reasons:
         """Everything but the kernel's SAs, which are deleted already.
 
         Args:
             undeleted: clients of which an SA could not be deleted: they stay blocked.
+            own: clients whose home is this gateway. Their guards do not expire.
         """
         backends = self._backends
+        unguarded = await backends.guard_departing(only(states, own), lasting=True)
+        unguarded |= await backends.guard_departing(without(states, own), lasting=False)
         reasons, strangers = await backends.forget(states)
         reasons |= await backends.delete_routes(states)
         # While they are blocked: a policy without its SA makes the kernel ask for a new one.
         reasons |= await backends.delete_policies(only(states, strangers))
-        for client, reason in (await backends.guard_departed(states)).items():
+        for client, reason in (unguarded | await backends.guard_departed(states)).items():
             self._report(Report(event="guard-refused", client=client, detail=reason))
         reasons |= await backends.unblock([client for client in states if client not in undeleted])
         return reasons | undeleted

@@ -89,22 +89,27 @@ def block_of(pair: Pair) -> OutboundBlock:
     return OutboundBlock(_everything_in(remote), () if local is None else _everything_in(local))
 
 
-def client_routes(state: ClientState) -> tuple[ClientRoute, ...]:
-    """Routes to a client's virtual addresses, and to the networks behind it."""
+def client_networks(state: ClientState) -> tuple[Prefix, ...]:
+    """Return a client's virtual IPs and the networks behind it."""
     ike_sa = state.ike_sa
-    towards = ike_sa.remote.address
-    remote = [(child, tuple(map(covering_prefix, child.remote_selectors))) for child in state.children]
-    leased = {host_prefix(address): address for address in ike_sa.virtual_addresses}
-    behind: dict[Prefix, None] = dict.fromkeys(leased)
-    for child, networks in remote:
-        for network in networks:
-            # Neither everything nor the way to the client itself is behind it.
+    behind = dict.fromkeys(map(host_prefix, ike_sa.virtual_addresses))
+    for child in state.children:
+        for network in map(covering_prefix, child.remote_selectors):
+            # A selector that covers everything, or the client's outer address, is not a network behind it.
             if network.length and network not in behind:
-                itself = map(host_prefix, (towards, ends_of(child, ike_sa)[1]))
+                itself = map(host_prefix, (ike_sa.remote.address, ends_of(child, ike_sa)[1]))
                 if not any(map(network.holds, itself)):
                     behind[network] = None
+    return tuple(behind)
+
+
+def client_routes(state: ClientState) -> tuple[ClientRoute, ...]:
+    """Return the routes to a client's virtual IPs and to the networks behind it."""
+    towards = state.ike_sa.remote.address
+    remote = [(child, tuple(map(covering_prefix, child.remote_selectors))) for child in state.children]
+    leased = {host_prefix(address): address for address in state.ike_sa.virtual_addresses}
     routes = []
-    for network in behind:
+    for network in client_networks(state):
         carrying = [
             child
             for child, networks in remote

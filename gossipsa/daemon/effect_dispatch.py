@@ -10,6 +10,7 @@ from gossipsa.core.effects import (
     AdoptClients,
     CloseStream,
     Effect,
+    NoteClientNetworks,
     OpenStream,
     ProbeIke,
     RememberCalledOwners,
@@ -56,6 +57,7 @@ class EffectDispatch:
         report: Callable[[Report], None],
         hold_address: Callable[[AddressEffect], None] | None = None,
         hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
+        note_networks: Callable[[NoteClientNetworks], None] = lambda _: None,
     ) -> None:
         self._mesh = mesh
         self._streams = streams
@@ -67,6 +69,7 @@ class EffectDispatch:
         self._state = state
         self._hold_address = hold_address
         self._hear_gateway = hear_gateway
+        self._note_networks = note_networks
         self._report = report
 
     def carry_out(self, effects: Sequence[Effect]) -> list[Input]:
@@ -106,6 +109,8 @@ class EffectDispatch:
                     self._hold_address(effect)
                 case HeardFromGateway():
                     self._hear_gateway(effect)
+                case NoteClientNetworks():
+                    self._note_networks(effect)
                 case _:
                     assert isinstance(effect, SUBMITTED)
                     self._follow(effect)

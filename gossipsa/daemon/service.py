@@ -6,6 +6,7 @@ import os
 import random
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager
+from functools import partial
 
 import msgspec
 import trio
@@ -30,6 +31,7 @@ from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.backends import Backends
 from gossipsa.daemon.batches import batches
+from gossipsa.daemon.charon_pools import read_pools
 from gossipsa.daemon.client_checker import ClientChecker
 from gossipsa.daemon.client_installer import ClientInstaller
 from gossipsa.daemon.client_keeper import ClientKeeper
@@ -49,6 +51,7 @@ from gossipsa.daemon.mesh_questions import MeshQuestions
 from gossipsa.daemon.mesh_watch import watch_mesh
 from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
+from gossipsa.daemon.network_guards import NetworkGuards
 from gossipsa.daemon.number_keeper import NumberKeeper
 from gossipsa.daemon.reload import Reloader
 from gossipsa.daemon.run_loop import RunLoop
@@ -63,6 +66,7 @@ from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
 from gossipsa.kernel.backend import Kernel
 from gossipsa.kernel.direct_install import DirectInstall
+from gossipsa.mesh.questions import HeardFromGateway
 from gossipsa.mesh.renewed_identities import IdentitiesGiven
 from gossipsa.state_files import is_drained, read_called_owners, read_members, read_renewed
 from gossipsa.status import GatewayStatus
@@ -135,6 +139,15 @@ class Service:
         resources.callback(self._prober.close)
         self._addresses = AddressWatch(configuration, ike, tell=self._tell, counts=counts)
         self._ike_messages = IkeMessages(kernel, counts=counts, report=log.report, tell=self._tell)
+        self._guards = NetworkGuards(
+            keyring.name,
+            kernel,
+            directory=configuration.state_directory,
+            read_pools=partial(read_pools, configuration.charon),
+            live_peers=self.gateway.inspection.live_peers,
+            tell=self._tell,
+            report=log.report,
+        )
         self._build_installer(configuration)
         self._questions = MeshQuestions(
             self.gateway.inspection,
@@ -154,7 +167,8 @@ class Service:
             state=self._state,
             report=log.report,
             hold_address=self._addresses.hold,
-            hear_gateway=self._questions.hear,
+            hear_gateway=self._hear_gateway,
+            note_networks=self._guards.note,
         )
         self._loop = RunLoop(
             self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._look_at_clock
@@ -189,7 +203,7 @@ class Service:
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
         backends = Backends(self._kernel, self._ike, announces_own=announces_own)
-        clients = ClientInstaller(backends, report=self._log.report)
+        clients = ClientInstaller(backends, report=self._log.report, guards=self._guards)
         numbers = NumberKeeper(backends, report=self._log.report)
         self._ike_daemon_seen = trio.Event()
         self._installer = Installer(
@@ -218,6 +232,7 @@ class Service:
         """
         inputs = self._loop.inputs
         async with trio.open_nursery() as nursery:
+            await nursery.start(self._guards.run)
             for part in (
                 self._installer.run,
                 self._streams.run,
@@ -271,6 +286,10 @@ class Service:
     async def reload(self) -> None:
         """Go by the configuration file as it is now, where that needs no restart; the log says more."""
         await self._reloader.reload()
+
+    def _hear_gateway(self, heard: HeardFromGateway) -> None:
+        if not self._guards.hear(heard):
+            self._questions.hear(heard)
 
     def _is_moving_clients(self) -> bool:
         return self._installer.waiting() > 0 or self._progress.latest is not None

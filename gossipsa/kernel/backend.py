@@ -197,9 +197,30 @@ class Kernel(Protocol):
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """Adds or replaces routes under gossipsa's routing protocol number."""
 
+    async def guard_networks(
+        self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
+    ) -> None:
+        """Drops traffic between these networks unless an IPsec policy or a specific route covers it.
+
+        Replaces the guard of the same name and IP version, and outlives the process. Raises KernelError.
+        """
+
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        """Does the same for traffic to clients that are about to be removed from the IKE daemon.
+
+        The guard ends with `end_departures`, or after some minutes unless it is `lasting`.
+        """
+
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """Lets nothing go out unencrypted to clients that left for another gateway, while others may still
-        send for them here. What goes to that gateway passes. Ends by itself."""
+        """Completes that guard after the clients' policies and routes are gone."""
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        """Deletes the guards of destinations that are served here again."""
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Deletes the routes that a dead IKE daemon left, unless a remaining policy needs them."""
 
     async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         """A route that is gone already counts as done."""

@@ -22,6 +22,7 @@ import trio
 
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.kernel.backend import (
     Answer,
     ClientRoute,
@@ -143,6 +144,23 @@ class MemoryKernel:
 
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._done(self.sad.add_routes(routes))
+
+    async def guard_networks(
+        self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
+    ) -> None:
+        """The in-memory kernel never sends unencrypted packets, so it needs no guards."""
+        await trio.lowlevel.checkpoint()
+
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        return await self._done((None,) * len(routes))
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return (None,) * len(destinations)
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done((None,) * len(destinations))
 
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """It sends nothing unencrypted."""

@@ -61,3 +61,9 @@ def host_prefix(address: IpAddress) -> Prefix:
     """That of one address."""
     width = _IPV4_BITS if isinstance(address, IPv4Address) else _IPV6_BITS
     return Prefix(width, width, int(address))
+
+
+def prefix_of(network: Network) -> Prefix:
+    """Undo `Prefix.to_network`."""
+    width, length = network.max_prefixlen, network.prefixlen
+    return Prefix(width, length, int(network.network_address) >> width - length)

@@ -27,10 +27,12 @@ class AskGateway(Value, frozen=True, tag=80):
     number: U64
     """Of the question; the answer has it too."""
     topic: Annotated[str, Meta(max_length=32)]
-    """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers` or `give-back`."""
+    """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
+    `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
+    with `{"home": name, "networks": [prefix, ...]}`."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """Of `explain`: a name or an address of the client. Of `rehearse`: the name of a gateway.
-    Of `give-back`: the id of a client, in hexadecimal."""
+    Of `give-back`: the id of a client, in hexadecimal. Of `networks`: the name of a home gateway."""
     since: U64 = 0
     """Of `events`: the number of the last one that is known."""
 

@@ -20,11 +20,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from gossipsa.core.effects import NoteClientNetworks
 from gossipsa.identifiers import ClientId, Holder
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.replication.messages import RecordVersion
 from gossipsa.replication.packed_record import PackedRecord
-from gossipsa.replication.peer_index import PeerKeys, may_be_one
+from gossipsa.replication.peer_index import PeerKeys, may_be_one, peer_keys
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.conflict import FRESH_NS, Conflicts
@@ -63,6 +64,7 @@ class Connections(Part):
 
     def look_at_peer(self, case: Case, *, now_ns: int) -> None:
         """Something is new of an owned client: looks at whatever else is here of its peer."""
+        self._note_networks(case.record)
         others = self._store.predecessors(case.record)
         self.route_generations.supersede(case, others, now_ns=now_ns)
         if not others:
@@ -125,8 +127,9 @@ class Connections(Part):
             known: the version that was here before, if there was one: who else has the client was told then,
                 and may be the newer one of the two unless the client has spoken since.
         """
-        if known is None or known.epoch != record.epoch:
+        if known is None or known.epoch != record.epoch or known.peer_keys != peer_keys(record.state):
             self.route_generations.note(record, now_ns=now_ns)
+            self._note_networks(record)
         for case in tuple(self.served_here(record)):
             is_same = record.state.shares_ike_sa(case.record.state)
             if record.client in case.whereabouts.older and not is_same:
@@ -196,6 +199,10 @@ class Connections(Part):
                 self._claim(record, case.record)
                 return True
         return False
+
+    def _note_networks(self, record: ClientRecord) -> None:
+        owner = Holder(record.owner, record.epoch.boot)
+        self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
 
     def _note(self, case: Case, others: tuple[ClientRecord, ...]) -> None:
         """What else was known of the peer when a client came."""

@@ -181,6 +181,17 @@ class RecordingKernel:
     async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         return await self._record("delete_routes", self.sad.delete_routes, destinations)  # type: ignore[no-any-return]
 
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        return await self._record("guard_departing", lambda items: (None,) * len(items), routes)  # type: ignore[no-any-return]
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return (None,) * len(destinations)
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._record("delete_ike_routes", lambda items: (None,) * len(items), destinations)  # type: ignore[no-any-return]
+
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._record("guard_departed", lambda items: (None,) * len(items), routes)  # type: ignore[no-any-return]
 

@@ -9,7 +9,7 @@ import trio
 import trio.testing
 
 from gossipsa.core.effects import RouteClient, UnblockClient
-from gossipsa.core.inputs import ClientActivated, ClientFailed, ClientInstalled, ClientRemoved
+from gossipsa.core.inputs import ClientActivated, ClientFailed, ClientInstalled, ClientRemoved, RouteInherited
 from gossipsa.daemon.client_installer import RouteAnew
 from gossipsa.daemon.client_parts import UnblockableError, outbound_blocks, outbound_id, traffic_pairs
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, IpAddress
@@ -193,7 +193,7 @@ async def test_removed_client_loses_its_sas_before_anything_else() -> None:
     assert [counters.outbound_spi for counters in answer.counters] == [
         child.outbound_spi for child in state.children
     ]
-    assert bench.kernel.calls[:3] == ["block", "delete_sas", "forget"]
+    assert bench.kernel.calls[:4] == ["block", "delete_sas", "guard_departing", "forget"]
     # One packet tries just before the block comes.
     assert len(bench.escaped(state)) == sent + 1
     assert bench.sad.sas() == ()
@@ -238,7 +238,12 @@ async def test_client_of_a_dead_ike_daemon_is_removed_with_the_policies_that_are
     calls = bench.kernel.calls
     assert calls.index("delete_sas") < calls.index("delete_policies") < calls.index("unblock")
     # Others may still send here for it.
-    assert calls.index("delete_policies") < calls.index("guard_departed") < calls.index("unblock")
+    assert (
+        calls.index("delete_policies")
+        < calls.index("delete_ike_routes")
+        < calls.index("guard_departed")
+        < calls.index("unblock")
+    )
 
 
 async def test_policies_stay_if_another_client_has_the_address_now() -> None:
@@ -339,6 +344,19 @@ async def test_routes_of_an_earlier_boot_are_made_anew() -> None:
     assert bench.kernel.calls == ["add_routes"]
     await bench.installer.route([_route(client, state, present=False)])
     assert bench.sad.routes() == ()
+
+
+async def test_route_keeps_its_generation_if_the_record_was_lost_in_a_restart() -> None:
+    before = Bench()
+    client, state = make_client(1)
+    await _move(before, client, state)
+    (generation,) = before.sad.route_generations().values()
+    assert generation == EPOCH.counter > 1
+
+    bench = Bench(before.kernel)
+    answers = await bench.installer.route([_route(client, state)])
+    assert answers == (RouteInherited(client=client, generation=generation),)
+    assert list(bench.sad.route_generations().values()) == [generation]
 
 
 async def test_client_is_routed_anew_when_its_sas_are_replaced() -> None:

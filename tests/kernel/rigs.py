@@ -20,6 +20,7 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.kernel.backend import Kernel, KernelSa, NewSa, SaId
 from gossipsa.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from tests.guards.kernel_state import REMOVE_GUARDS
 from tests.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, INNER
 
 UNDER_TEST = "GOSSIPSA_KERNEL_UNDER_TEST"
@@ -166,6 +167,7 @@ async def xfrm_rig() -> AsyncIterator[XfrmRig]:
                 rig.close()
     finally:
         run("ip xfrm policy flush")
+        run(REMOVE_GUARDS)
         if os.environ.get(UNDER_TEST) == WITH_ESP:
             run("ip xfrm state flush")
 

@@ -21,6 +21,7 @@ TESTS = [
     "tests/kernel/test_contract.py",
     "tests/kernel/xfrm/test_real_policies.py",
     "tests/kernel/xfrm/test_real_route_metrics.py",
+    "tests/kernel/xfrm/test_real_guard_tables.py",
     "tests/kernel/xfrm/test_real_interfaces.py",
     "tests/kernel/xfrm/test_real_associations.py",
     "tests/kernel/xfrm/test_real_own_clients.py",

@@ -44,7 +44,7 @@ class ClientKind:
     is_half_masqueraded: bool = False
     has_ipv4: bool = True
     has_mobike: bool = True
-    installs_routes: bool = False
+    installs_routes: bool = True
     has_roam_events: bool = False
 
     @property

@@ -339,6 +339,10 @@ class Laboratory:
     def power_on(self, name: str, *, without_power: Sequence[str] = ()) -> None:
         """Start a gateway again whose power was cut: nothing is left in its kernel."""
         topology.empty_kernel(topology.GATEWAY[name])
+        # All gateways share one kernel, so its boot ID cannot change. The stored one changes instead.
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+        for file in self.nodes[name].configuration.parent.glob("state/client-networks"):
+            file.write_text(file.read_text().replace(boot_id, "an earlier boot"))
         # The inner network sends it packets for clients that it had before, and has no SAs for.
         topology.drop_unsealed(topology.GATEWAY[name])
         self.start_gateway(name, without_power=without_power)

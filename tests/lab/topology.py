@@ -28,6 +28,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
+from tests.guards.kernel_state import REMOVE_GUARDS
 from tests.lab.namespaces import socket_in
 
 # netdevice(7): an interface's name and its flags. Python has no name for the request that sets them.
@@ -349,6 +350,7 @@ class Silence:
 def empty_kernel(gateway: Gateway) -> None:
     """Forget all SAs, policies and routes to clients, as a kernel does that boots."""
     _ip(gateway.name, ["xfrm state flush", "xfrm policy flush", f"route flush proto {ROUTE_PROTOCOL}"])
+    in_namespace(gateway.name, ["sh", "-c", REMOVE_GUARDS])
 
 
 def drop_unsealed(gateway: Gateway) -> None:

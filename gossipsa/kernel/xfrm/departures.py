@@ -1,9 +1,8 @@
-"""Nothing goes out unencrypted to clients that are served elsewhere since a moment.
+"""Block policies for clients that have moved away, where `departure_routes` is not enough.
 
-Their SAs, policies and routes are gone here, and the inner network may send for them all the same, until its
-routers have heard of the other gateway. What would leave by the interface of the default route, or of the
-way to the client, is dropped; what is forwarded to the other gateway passes. These policies come after all
-others: a client that is back, or connects anew, does not notice them. They end after some minutes.
+A configured route to a client's address may lead out by the same next hop as its tunnel did. Such a route
+takes precedence over the guard tables, so these policies drop what would leave by its interface. They come
+after all other policies and expire after some minutes. Policies that older releases left expire here too.
 """
 
 from __future__ import annotations

@@ -11,6 +11,7 @@ import trio
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
+from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.kernel.backend import (
     Answer,
     ClientRoute,
@@ -24,12 +25,16 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
+from gossipsa.kernel.covering_network import covering_network
 from gossipsa.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.kernel.xfrm.counters import XfrmCounters
+from gossipsa.kernel.xfrm.departure_routes import DepartureRoutes
 from gossipsa.kernel.xfrm.departures import Departures
 from gossipsa.kernel.xfrm.expiry import ExpiryMonitor
 from gossipsa.kernel.xfrm.fence_renewal import renew_fences
+from gossipsa.kernel.xfrm.guard_tables import NETWORK_TABLES, GuardTables, table_for
 from gossipsa.kernel.xfrm.guards import Guards
+from gossipsa.kernel.xfrm.ike_routes import IkeRoutes
 from gossipsa.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.kernel.xfrm.messages import encode
 from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
@@ -63,6 +68,9 @@ class XfrmSettings:
     route_metric_steps: int = 800
     """A client route's metric starts just below `route_metric + route_metric_steps` and falls with each
     change of owner. 0 keeps it at `route_metric`. The default stays below IPv6's default metric, 1024."""
+    ike_routing_table: int = 220
+    """charon's `routing_table`. Routes that a killed charon left there are deleted when their client moves
+    away. 0 never deletes any."""
     block_priority: int = 0
     """Priority of block policies: below every priority that the IKE daemon uses; charon's begin at 1."""
     announce_own_clients: bool = False
@@ -90,6 +98,7 @@ class XfrmSettings:
             "routing_table": (1, 2**32 - 1),
             "route_metric": (0, 2**32 - 1),
             "route_metric_steps": (0, 900_000),
+            "ike_routing_table": (0, 2**32 - 1),
             "block_priority": (0, 2**32 - 1),
             "replay_window_packets": (1, WINDOW_PACKETS_MAX),
             "limit_events_max": (1, 2**20),
@@ -111,6 +120,7 @@ class XfrmKernel:
 
     Attributes:
         counters: what could not be passed on.
+        departure_routes: the guards of clients that have moved away.
     """
 
     def __init__(
@@ -133,6 +143,9 @@ class XfrmKernel:
         self._listing = listing
         self._departures = departures
         self._route = route
+        self._guard_tables = GuardTables(route)
+        self._ike_routes = IkeRoutes(route, table=settings.ike_routing_table)
+        self.departure_routes = DepartureRoutes(self._guard_tables, self._ike_routes)
         self._policies = Policies(
             xfrm, priority=settings.block_priority, interface_ids=settings.interface_ids, left=left
         )
@@ -180,7 +193,18 @@ class XfrmKernel:
         return await self._policies.unblock(blocks)
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        return await self._policies.delete_others(destinations, await self._listing.by_remote())
+        return await self._policies.delete_others(
+            destinations, await self._listing.by_remote(), deleted=self._listing.discard
+        )
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        policies = await self._listing.by_remote()
+        unused = [
+            [network for network in map(covering_network, block.destinations) if not policies.get(network)]
+            for block in destinations
+        ]
+        failures = await self._ike_routes.delete([network for networks in unused for network in networks])
+        return tuple(next(filter(None, map(failures.get, networks)), None) for networks in unused)
 
     async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._routes.check(routes, interface_ids=self._policies.interface_ids)
@@ -188,8 +212,32 @@ class XfrmKernel:
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._routes.add(routes)
 
+    async def guard_networks(
+        self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
+    ) -> None:
+        table = table_for(name, NETWORK_TABLES)
+        await self._guard_tables.replace(table, version, sources=sources, destinations=destinations)
+
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        return await self.departure_routes.guard(routes, lasting=lasting)
+
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        return await self._departures.guard(routes)
+        unguarded = [route for route in routes if not self.departure_routes.is_guarded(route.destination)]
+        failures = {}
+        for route, answer in zip(unguarded, await self.guard_departing(unguarded), strict=True):
+            if answer is not None:
+                failures[route] = answer
+        if blocked := [*failures, *await self._ike_routes.leading_outside(routes)]:
+            for route, answer in zip(blocked, await self._departures.guard(blocked), strict=True):
+                if answer is not None:
+                    failures[route] = answer
+        return tuple(map(failures.get, routes))
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        await self.departure_routes.end(destinations)
+        return (None,) * len(destinations)
 
     async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         return await self._routes.delete(destinations)
@@ -242,7 +290,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                 nursery.start_soon(renew_fences, associations, counters)
                 nursery.start_soon(listing.run)
                 nursery.start_soon(departures.run)
-                yield XfrmKernel(
+                kernel = XfrmKernel(
                     settings,
                     xfrm=xfrm,
                     route=route,
@@ -255,4 +303,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                     ike_messages=ike_messages,
                     counters=counters,
                 )
+                await kernel.departure_routes.adopt()
+                nursery.start_soon(kernel.departure_routes.run)
+                yield kernel
                 nursery.cancel_scope.cancel()

@@ -134,7 +134,11 @@ class Policies:
             yield from self._left_wide.pop(covering_network(selector), ())
 
     async def delete_others(
-        self, towards: Sequence[OutboundBlock], by_remote: Mapping[Network, Mapping[int, PolicyRecord]]
+        self,
+        towards: Sequence[OutboundBlock],
+        by_remote: Mapping[Network, Mapping[int, PolicyRecord]],
+        *,
+        deleted: Callable[[PolicyRecord], None] = lambda _: None,
     ) -> tuple[Answer, ...]:
         """Delete all policies but our own that let something go between these ends, in whichever direction.
 
@@ -142,10 +146,11 @@ class Policies:
 
         Args:
             by_remote: see `PolicyListing`.
+            deleted: is called with each policy that is gone afterwards.
         """
-        messages = [
+        records = [
             [
-                encode_delete(record)
+                record
                 for remote in dict.fromkeys(covering_network(selector) for selector in block.destinations)
                 for record in by_remote.get(remote, {}).values()
                 if not record.is_trap
@@ -153,7 +158,14 @@ class Policies:
             ]
             async for block in paced(towards)
         ]
-        return await self._execute(messages, towards, "delete policies of", done=(errno.ENOENT, errno.ESRCH))
+        messages = [list(map(encode_delete, group)) async for group in paced(records)]
+        answers = await self._execute(
+            messages, towards, "delete policies of", done=(errno.ENOENT, errno.ESRCH)
+        )
+        for group, answer in zip(records, answers, strict=True):
+            for record in group if answer is None else ():
+                deleted(record)
+        return answers
 
     async def _execute(
         self,

@@ -47,6 +47,10 @@ class PolicyListing:
                 await self._read()
             return self._by_remote
 
+    def discard(self, record: PolicyRecord) -> None:
+        """Forget a policy that has been deleted."""
+        self._by_remote.get(remote_network(record), {}).pop(record.policy_index, None)
+
     async def run(self) -> None:
         """Let go of each listing after a while, until cancelled."""
         try:

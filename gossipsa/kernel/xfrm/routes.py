@@ -43,6 +43,7 @@ _RTA_DST = 1
 _RTA_OIF = 4
 _RTA_GATEWAY = 5
 _RTA_PRIORITY = 6
+_RTA_PREFSRC = 7
 _RTA_TABLE = 15
 
 _RTN_UNICAST = 1
@@ -59,6 +60,8 @@ _NUMBER = struct.Struct("=I")
 
 _RTM_GETADDR = 22
 _IFA_ADDRESS = 1
+_IFA_LOCAL = 2
+_IFA_F_TENTATIVE = 0x40
 _IFADDRMSG = struct.Struct("=4BI")
 
 
@@ -107,6 +110,7 @@ class Routes:
         )
         found = await self._requests.ask([encode_lookup(address) for address in outer], decode_next_hop)
         next_hops = dict(zip(outer, found, strict=True))
+        own = await self._own_addresses() if any(route.sources for route in routes) else []
         async with self._changing:
             installed = await self._installed_metrics()
             messages: list[tuple[int, int, bytearray]] = []
@@ -120,9 +124,10 @@ class Routes:
                 if not metric and route.destination.version == 6:
                     metric = _IPV6_DEFAULT_METRIC
                 installed.setdefault(route.destination, set()).add(metric)
-                messages.append(
-                    (index, metric, self._encode(RTM_NEWROUTE, route.destination, next_hop, metric))
+                message = self._encode(
+                    RTM_NEWROUTE, route.destination, next_hop, metric, _source_for(route, own)
                 )
+                messages.append((index, metric, message))
             refusals = await self._requests.execute([message for _, _, message in messages])
             current: dict[Destination, int | None] = {}
             for (index, metric, _), refusal in zip(messages, refusals, strict=True):
@@ -166,6 +171,11 @@ class Routes:
             if not installed[destination]:
                 del installed[destination]
         return failures
+
+    async def _own_addresses(self) -> list[IpAddress]:
+        return await self._requests.dump(
+            _encode_address_dump(), _decode_own_address, what="cannot list addresses"
+        )
 
     async def overlaps(self, routes: Sequence[ClientRoute]) -> dict[Destination, Network]:
         """Find what is not behind the client alone, and which of the gateway's own networks it touches.
@@ -230,7 +240,12 @@ class Routes:
         return metrics
 
     def _encode(
-        self, message_type: int, destination: Destination, next_hop: NextHop | None, metric: int | None = None
+        self,
+        message_type: int,
+        destination: Destination,
+        next_hop: NextHop | None,
+        metric: int | None = None,
+        source: IpAddress | None = None,
     ) -> bytearray:
         network = network_of(destination)
         address = network.network_address
@@ -252,6 +267,8 @@ class Routes:
                 scope = _SCOPE_UNIVERSE
             else:
                 scope = _SCOPE_LINK if address.version == 4 else _SCOPE_UNIVERSE
+            if source is not None:
+                attributes.append((_RTA_PREFSRC, source.packed))
         family, prefix_bits = family_of(address), network.prefixlen
         header = _RTMSG.pack(family, prefix_bits, 0, 0, 0, self._protocol, scope, _RTN_UNICAST, 0)
         return _encode(message_type, header, attributes, flags=flags)
@@ -344,6 +361,31 @@ def decode_attached_network(buffer: bytes | bytearray | memoryview, start: int, 
         if kind == _IFA_ADDRESS:
             return _network(bytes(buffer[value:value_end]), prefix_bits)
     return None
+
+
+def _decode_own_address(buffer: memoryview, start: int, end: int) -> IpAddress | None:
+    """Decode an RTM_NEWADDR message. None unless the address is global and usable as a source."""
+    if end - start < _IFADDRMSG.size:
+        raise NetlinkFormatError("address is truncated")
+    _, _, flags, scope, _ = _IFADDRMSG.unpack_from(buffer, start)
+    attributes = {
+        kind: bytes(buffer[value:value_end])
+        for kind, value, value_end in split_attributes(buffer, start + _IFADDRMSG.size, end)
+    }
+    packed = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS)
+    return (
+        None if packed is None or scope != _SCOPE_UNIVERSE or flags & _IFA_F_TENTATIVE else _address(packed)
+    )
+
+
+def _source_for(route: ClientRoute, own: Sequence[IpAddress]) -> IpAddress | None:
+    """Return an address of this host that the site's policies cover, as charon does for its own routes.
+
+    Local programs would otherwise use the outer address, and their packets would leave unencrypted.
+    """
+    version = route.destination.version
+    networks = [each for each in route.sources if each.version == version and each.prefixlen]
+    return next((address for address in own if any(address in each for each in networks)), None)
 
 
 def _decode_route(

@@ -135,7 +135,8 @@ async def test_networks_are_routed_and_found_again(real_policy_rig: XfrmRig) -> 
     kernel = real_policy_rig.kernel
     local = ip_network("10.1.0.0/24")
     assert await kernel.add_routes([ClientRoute(SITE, CLIENT, sources=(local,))]) == (None,)
-    assert run("ip route show proto 118").strip() == f"{SITE} dev under-test scope link metric 118"
+    listed = run("ip route show proto 118").strip()
+    assert listed == f"{SITE} dev under-test scope link src {GATEWAY} metric 118"
     assert sent(real_policy_rig, INSIDE) == []
     async with open_xfrm_kernel(XfrmSettings()) as later:
         assert await later.routes() == (SITE,)

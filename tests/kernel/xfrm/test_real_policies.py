@@ -175,10 +175,9 @@ async def test_nothing_goes_unencrypted_to_a_client_that_left(real_policy_rig: X
     kernel = real_policy_rig.kernel
     assert await kernel.guard_departed([ClientRoute(INNER, CLIENT)]) == (None,)
     assert not forwards(INNER)
-    assert not send_locally(INNER)
+    assert " dev gossipsa-guard " in run(f"ip route get {INNER}")
     assert forwards(INNER + 1)
-    # It is back, and the IKE daemon has a policy for it, after which no other comes.
-    run(f"ip xfrm policy add src 0.0.0.0/0 dst {INNER}/32 dir out priority 400000 action allow")
+    await kernel.end_departures([INNER])
     assert forwards(INNER)
 
 
