@@ -29,7 +29,7 @@ from gossipsa.ipsec.security_association import ClientState
 from gossipsa.kernel.backend import Kernel
 from gossipsa.kernel.prefix import Prefix, prefix_of
 from gossipsa.key_files import replace_file
-from gossipsa.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
+from gossipsa.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
 
 STATE_FILE = "client-networks"
 TOPIC = "networks"
@@ -246,7 +246,7 @@ class NetworkGuards:
         encoded = {
             home: encode_answer(home, self._homes[home].networks()) for home in {each[1] for each in answers}
         }
-        messages = [
+        messages: list[tuple[GatewayName, Question]] = [
             *((to, AskGateway(number=QUESTION_NUMBER, topic=TOPIC, subject=home)) for to, home in questions),
             *((to, AnswerGateway(number=QUESTION_NUMBER, answer=encoded[home])) for to, home in answers),
         ]
