@@ -198,8 +198,7 @@ def _open_steps(survey: Survey, configuration: Configuration) -> list[str]:
     except ConfigurationError as error:
         return [str(error)]
     advise_warnings(plan.warnings)
-    has_ha = survey.charon is not None and survey.charon.has_ha
-    if any(each.is_changed for each in plan.files) and not has_ha:
+    if any(each.is_changed for each in plan.files):
         return ["Run `gossipsa init` again: charon's settings are incomplete.", *plan.steps]
     return plan.steps
 

@@ -13,6 +13,8 @@ ADDRESSES_UNIT = "gossipsa-addresses.service"
 """Adds the gateway's own service addresses at boot, even if gossipsa fails to start."""
 CHARON_UNITS = ("strongswan.service", "strongswan-starter.service", "strongswan-swanctl.service")
 """The names that charon's unit has in Debian's packages and in other distributions."""
+_GUARD_UNIT = "gossipsa-ha-guard.service"
+"""The socket unit starts it. Enabled, it also guards the HA link while gossipsa is disabled."""
 _RUNNING = Path("/run/systemd/system")
 _TIMEOUT_S = 60
 
@@ -35,6 +37,8 @@ def start_gossipsa() -> None:
     _do("enable", *GOSSIPSA_UNITS)
     _do("start", GOSSIPSA_UNITS[0])
     _do("restart", GOSSIPSA_UNITS[1])
+    if has_systemd(_GUARD_UNIT):
+        _do("enable", _GUARD_UNIT)
 
 
 def enable(unit: str) -> None:

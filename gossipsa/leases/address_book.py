@@ -132,7 +132,8 @@ class AddressBook(Part):
         """Add the clients whose takeover may outlast their home's restart, and drop those given up."""
         for client in [each for each in self._awaited if self._cases.being_taken(each) is None]:
             home = self._homes.get(self._awaited.pop(client))
-            if home is not None and client not in self._replicator and home.held.pop(client, None):
+            if home is not None and client in home.held and client not in self._replicator:
+                del home.held[client]
                 home.is_current = False
         new = (
             kept

@@ -27,7 +27,8 @@ POLICY_HASHING = """\
                     lbits = 0
                 }
             }"""
-"""What is advised in charon.plugins.kernel-netlink, as it stands there."""
+"""Advised in charon.plugins.kernel-netlink for thousands of clients. `gossipsa init` does not write it: on
+Linux 6.1 it changes which of two overlapping policies of equal priority applies."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
