@@ -32,7 +32,7 @@ from gossipsa.mesh.questions import AskGateway
 from gossipsa.page.watch import MeshWatch
 from gossipsa.wire.codec import encode
 from tests.daemon.recorders import make_client
-from tests.daemon.test_three_gateways import Mesh, running_mesh
+from tests.daemon.test_three_gateways import Mesh, running_mesh, until
 from tests.page.told_mesh import ToldMesh
 
 pytestmark = pytest.mark.alone
@@ -119,6 +119,7 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Gateways]:
         patch.setattr(MeshQuestions, "answer", answer)
         # The tests ask faster than a gateway is allowed to.
         patch.setattr("gossipsa.daemon.mesh_questions._BURST", 1_000_000)
+        patch.setattr("tests.daemon.test_three_gateways.PACKET_INTERVAL_S", 1.0)
         threading.Thread(target=run).start()
         gateways = started.result()
         yield gateways
@@ -128,6 +129,10 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Gateways]:
 
 @pytest.fixture
 def gateways(running: Gateways) -> Iterator[Gateways]:
+    async def faulty_one_answers() -> bool:
+        return running.faulty in (await running.asked.ask({"op": "members"}))["answers"]
+
+    trio.run(until, faulty_one_answers)
     yield running
     running.change = lambda _, answer: answer
 
@@ -260,6 +265,7 @@ def test_texts_of_another_gateway_are_escaped(gateways: Gateways, topic: str) ->
     gateways.change = lambda _, answer: forged(answer)
     for command in commands_for(topic, gateways):
         output = gateways.run(*command)
+        assert topic == "rehearse" or "\\x1b[2J" in output, output
         assert "invalid answer" not in output
         assert_is_plain(output)
         assert_is_plain(gateways.run(*command, "--json"))
