@@ -216,5 +216,5 @@ class MeshWatch:
 
 def _trouble(client: ClientStatus) -> str:
     if client.movable is False:
-        return plain("; ".join(client.refusals.values()))
+        return plain("; ".join(client.refusals.values()) or client.unprotected_because)
     return "its NAT may keep others out" if client.nat == "closed" else ""
