@@ -38,6 +38,7 @@ def gateway_nat_maintenance(results: Path) -> dict[str, Any]:
         begun_ns = lab.timeline.set_origin("a", "charon killed")
         lab.gateways["a"].kill()
         lab.gateways["a"].start()
+        lab.gateways["a"].wait_ready()
         _wait_for(lab, "client-restored", times=_CLIENTS)
         steps = {"charon crash": _where(lab, watched)}
         lab.nodes["a"].command("drain", timeout_s=_TIMEOUT_S)
