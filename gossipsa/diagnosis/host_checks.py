@@ -47,7 +47,7 @@ def ike_ports(settings: Mapping[str, str]) -> tuple[int, int]:
 def check_charon_on_host(
     host: HostFacts, configuration: Configuration, settings: Mapping[str, str]
 ) -> Iterator[Finding]:
-    """Check the ports of a running charon, and its settings for service addresses."""
+    """Check the ports of a running charon, its routing table, and its settings for service addresses."""
     ports = ike_ports(settings)
     if configuration.gateway.ike_port != ports[1]:
         yield problem(
@@ -63,6 +63,20 @@ def check_charon_on_host(
                 f"charon does not listen on UDP port {port}, so clients cannot reach it there",
                 "look in charon's log for the reason, and check charon.port and charon.port_nat_t",
             )
+    table = settings.get("charon.routing_table", "220")
+    if (
+        configuration.xfrm is not None
+        and is_enabled(settings.get("charon.install_routes"), default=True)
+        and table.isdecimal()
+        and int(table) not in (0, configuration.xfrm.ike_routing_table)
+    ):
+        yield warning(
+            Check.CHARON,
+            f"charon.routing_table is {table}, but kernel.ike_routing_table is "
+            f"{configuration.xfrm.ike_routing_table}: routes that a killed charon leaves behind would send a "
+            "moved client's traffic unencrypted",
+            f"set ike_routing_table = {table} under [kernel] in gossipsa.toml, and restart gossipsa",
+        )
     if configuration.gateway.addresses.has_any and is_enabled(settings.get(_ROAM_EVENTS), default=True):
         yield problem(
             Check.ADDRESSES,

@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from gossipsa.diagnosis.comparison import compare as compare  # noqa: PLC0414
-from gossipsa.diagnosis.examination import Check, Finding, counted, problem, warning
-from gossipsa.replication.obstacles import summarise
+from gossipsa.diagnosis.examination import Check, Finding, counted, named, problem, warning
+from gossipsa.replication.obstacles import Obstacle, summarise
 from gossipsa.status import GatewayStatus, Happening, MemberStatus
 from gossipsa.swim.outputs import Way
 from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
@@ -45,13 +45,21 @@ def check_mesh(status: GatewayStatus) -> Iterator[Finding]:
 
 
 def check_protection(status: GatewayStatus, *, gateway: str = "") -> Iterator[Finding]:
-    """Report the clients of a gateway that would not fail over. The status need not list clients."""
+    """Report the clients of a gateway that would not fail over, or share an address."""
     if status.immovable:
         yield problem(
             Check.CLIENTS,
             summarise(status.immovable),
             "`gossipsa clients --cannot-be-moved` on that gateway lists them; docs/client-not-carried.md "
             "explains each reason",
+            gateway=gateway,
+        )
+    if status.address_clashes:
+        yield problem(
+            Check.POOLS,
+            f"two clients have the same virtual IP ({named(status.address_clashes)}): only one gets traffic",
+            "find them with `gossipsa explain ADDRESS`, and disconnect the newer one (`swanctl --terminate "
+            "--ike-id ID`). To prevent this, give each gateway its own network: `gossipsa init --pool`",
             gateway=gateway,
         )
     if status.copies_since_s.get("0", 0.0) >= _REPLICATION_S:
@@ -134,7 +142,8 @@ def _check_identities(status: GatewayStatus) -> Iterator[Finding]:
 def _check_own_clients(status: GatewayStatus) -> Iterator[Finding]:
     own = [client for client in status.clients if client.role == "owner"]
     behind_nat = sum(client.nat == "closed" for client in own)
-    if behind_nat:
+    # The count in `immovable` is some seconds old, and a daemon of an older release has none.
+    if behind_nat and Obstacle.BEHIND_NAT not in status.immovable:
         yield problem(
             Check.CLIENTS,
             f"{counted(behind_nat, 'client')} behind a NAT cannot be redirected: most NATs drop packets from "

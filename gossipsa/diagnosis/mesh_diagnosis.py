@@ -122,9 +122,9 @@ def diagnose_mesh(
         survey.add(check_firewall(firewall[0], digests, own=name))
         survey.add([_firewall_gap(firewall[1])])
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:
-        reason = f"the firewall rules of {named(with_charon)}, and which of their clients are behind a NAT"
+        reason = f"the rules of {named(with_charon)} were not listed"
         remedy = "run `gossipsa doctor` on each gateway"
-        survey.add([not_checked(Check.FIREWALL, Check.CLIENTS, reason=reason, remedy=remedy)])
+        survey.add([not_checked(Check.FIREWALL, reason=reason, remedy=remedy)])
     findings = tuple(dict.fromkeys(survey.findings))
     return Diagnosis(
         gateway=name,
@@ -167,7 +167,7 @@ def _of_other(name: str, examination: Examination, status: GatewayStatus | None)
     yield from (replace(each, gateway=name) for each in examination.not_checked)
     if examination.checked is None:
         reason = "its release does not report which checks ran, nor the pools of ipsec.conf"
-        yield not_checked(*OF_GATEWAY, reason=reason, remedy="upgrade it", gateway=name)
+        yield not_checked(*OF_GATEWAY, Check.CLIENTS, reason=reason, remedy="upgrade it", gateway=name)
     else:
         explained = {
             *examination.checked,
@@ -179,6 +179,9 @@ def _of_other(name: str, examination: Examination, status: GatewayStatus | None)
         yield not_checked(Check.CLIENTS, reason="it did not send its status", required=True, gateway=name)
     else:
         yield from check_protection(status, gateway=name)
+        if status.owned and status.rehearsal is None:
+            reason = "it has just started, and has not yet determined which clients are protected"
+            yield not_checked(Check.CLIENTS, reason=reason, remedy="try again in a few seconds", gateway=name)
 
 
 def _unexamined(reports: MeshReports) -> Iterator[NotChecked]:

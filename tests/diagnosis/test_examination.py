@@ -130,6 +130,15 @@ def test_remedy_names_the_edit_that_remains_of_a_conversion(tmp_path: Path) -> N
 
 
 @needs_charon
+def test_routing_table_of_charon_must_be_known(tmp_path: Path) -> None:
+    with running_charon(tmp_path, SITE, more="charon { routing_table = 221 }"):
+        wrong = examine(configured(tmp_path), is_running=True)
+        right = examine(configured(tmp_path, "[kernel]\nike_routing_table = 221"), is_running=True)
+    assert "routing_table is 221" in causes(wrong, Check.CHARON, "warning")
+    assert not causes(right, Check.CHARON, "warning")
+
+
+@needs_charon
 def test_missing_strongswan_conf_is_not_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with running_charon(tmp_path, SITE):
         monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "elsewhere.conf"))

@@ -43,7 +43,7 @@ def test_correct_mesh_passes_but_its_firewall_is_never_called_fine() -> None:
     diagnosis = diagnosed()
     assert diagnosis.findings == ()
     assert not any(each.required for each in diagnosis.not_checked)
-    assert diagnosis.healthy == (*OF_GATEWAY, Check.MESH)
+    assert diagnosis.healthy == (*OF_GATEWAY, Check.MESH, Check.CLIENTS)
 
 
 def test_check_that_another_gateway_skipped_is_fine_only_here() -> None:
@@ -84,6 +84,9 @@ def test_unprotected_clients_are_a_problem_on_any_gateway() -> None:
         nat="closed",
     )
     assert problems(diagnosed(status=replace(STATUS, clients=(client,)))) == [("", "clients")]
+    assert problems(diagnosed(their_status=replace(STATUS, address_clashes=("10.9.0.1",)))) == [
+        ("b", "pools")
+    ]
     cut_off = replace(ALIVE, closed=("datagrams to it", "datagrams from it", "stream"))
     assert problems(diagnosed(status=replace(STATUS, members=(cut_off,)))) == [("b", "mesh")]
 
