@@ -58,9 +58,9 @@ class ClearPacket:
 class ClearTextWatch:
     """Runs from its making to `stop`."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, namespace: str = topology.ROUTER) -> None:
         self.path = path
-        self._tcpdump = Tcpdump(topology.ROUTER, "any", path, _FILTER)
+        self._tcpdump = Tcpdump(namespace, "any", path, _FILTER)
 
     def stop(self) -> list[ClearPacket]:
         """End the watch and return what it saw, each packet as often as it passed an interface."""

@@ -49,16 +49,21 @@ class DebianRoot:
         suite: the release, as debootstrap names it.
         packages: what is installed beside the essentials.
         has_python: it has a virtual environment with what the project and its tests need.
+        base: a root to copy and add to, which is faster than debootstrap.
+        script: shell commands that run in the root after its packages are installed.
     """
 
     name: str
     suite: str
     packages: tuple[str, ...] = PACKAGES
     has_python: bool = True
+    base: "DebianRoot | None" = None
+    script: str = ""
 
     @property
     def path(self) -> Path:
         recipe = [self.suite, self.packages, self._python_packages()]
+        recipe += filter(None, (self.base and self.base.path.name, self.script))
         digest = hashlib.sha256(json.dumps(recipe).encode()).hexdigest()[:_DIGEST_LENGTH]
         return cache() / f"{self.name}-{digest}"
 
@@ -94,6 +99,8 @@ class DebianRoot:
         reason = self.why_unavailable()
         if reason is not None:
             raise RootUnavailableError(reason)
+        if self.base is not None:
+            self.base.make()
         cache().mkdir(parents=True, exist_ok=True)
         with locked(cache() / f"{self.name}.lock"):
             if not self.path.is_dir():
@@ -143,10 +150,13 @@ class DebianRoot:
             def run_inside(what: str, *argv: str) -> None:
                 run(what, _install_in(partial, argv))
 
-            source = mirror()
-            assert source is not None
-            bootstrap = ["debootstrap", "--variant=minbase", self.suite, str(partial), source]
-            run("the base system", ["unshare", "--mount", *bootstrap])
+            if self.base is None:
+                source = mirror()
+                assert source is not None
+                bootstrap = ["debootstrap", "--variant=minbase", self.suite, str(partial), source]
+                run("the base system", ["unshare", "--mount", *bootstrap])
+            else:
+                run("the base system", ["cp", "-a", str(self.base.path), str(partial)])
             # A service that a package would start belongs to no lab.
             no_services = partial / "usr/sbin/policy-rc.d"
             no_services.write_text("#!/bin/sh\nexit 101\n")
@@ -156,6 +166,8 @@ class DebianRoot:
             _copy_network_files(partial)
             install = ["apt-get", "-q", "install", "-y", "--no-install-recommends", *self.packages]
             run_inside("its packages", *install)
+            if self.script:
+                run_inside("its set-up script", "sh", "-ec", self.script)
             run_inside("tidying up", "apt-get", "clean")
             if self.has_python:
                 run_inside("Python", "python3", "-m", "venv", str(_VIRTUAL_ENVIRONMENT))

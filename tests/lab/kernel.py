@@ -164,6 +164,7 @@ def run_job(
     system: System | None = None,
     shared: Sequence[Path] = (),
     has_interfaces: bool = False,
+    needs_own_kernel: bool = False,
     show: Callable[[str], None] = lambda text: None,
 ) -> JobResult:
     """Run argv as root on a kernel with ESP and wait for it.
@@ -177,6 +178,7 @@ def run_job(
         system: where it runs, by default on the machine's own.
         shared: other directories that it reads, at their paths.
         has_interfaces: it needs XFRM interfaces.
+        needs_own_kernel: it changes kernel-wide state, so the machine's kernel must not be used.
         show: is given what is printed, as it comes.
 
     Raises:
@@ -193,7 +195,7 @@ def run_job(
         boot.chmod(0o755)
         (boot / "scratch").mkdir()
         (boot / "status").mkdir()
-        use_host = system.root is None and host_has_esp()
+        use_host = system.root is None and not needs_own_kernel and host_has_esp()
         shared = (boot, directory, results, *shared)
         init = boot / "init"
         init.write_text(

@@ -6,21 +6,23 @@ enters the namespace, makes the socket and ends.
 
 import ctypes
 import os
-import socket
 import threading
 from collections.abc import Callable
+from typing import TypeVar
+
+Sockets = TypeVar("Sockets")
 
 _CLONE_NEWNET = 0x40000000
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def socket_in(namespace: str, make: Callable[[], socket.socket]) -> socket.socket:
-    """Return the socket that `make` makes while its thread is in the namespace.
+def socket_in(namespace: str, make: Callable[[], Sockets]) -> Sockets:
+    """Return the socket, or the object with sockets, that `make` creates while its thread is in the namespace.
 
     Raises:
         OSError: the namespace cannot be entered, or `make` failed.
     """
-    made: list[socket.socket] = []
+    made: list[Sockets] = []
     failed: list[OSError] = []
 
     def enter_and_make() -> None:

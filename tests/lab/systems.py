@@ -33,6 +33,10 @@ class System:
         return list(argv) if self.root is None else self.root.command(argv, shared=shared)
 
     @property
+    def suite(self) -> str:
+        return _SUITES[self.name]
+
+    @property
     def python(self) -> str:
         return sys.executable if self.root is None else str(self.root.python)
 

@@ -1,0 +1,76 @@
+"""Carries out the steps of the manual as an operator would, and keeps a transcript."""
+
+import contextlib
+import io
+import re
+import shlex
+import subprocess
+import time
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+from gossipsa.cli.commands import main
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.manual import Command, Edit, File, Step
+
+_AUTHORITY = "authority"
+_PASTED = re.compile(r"(gossipsa-(?:request|token)):[A-Za-z0-9+/=]+")
+_STARTED_S = time.monotonic()
+
+
+def say(text: str) -> None:
+    print(f"[{time.monotonic() - _STARTED_S:6.1f}] {text}", flush=True)
+
+
+class Operator:
+    """Has a root shell on each gateway, and a workstation with the authority's key."""
+
+    def __init__(self, gateways: Mapping[str, Gateway], *, scratch: Path) -> None:
+        self._gateways = gateways
+        self._workstation = scratch / _AUTHORITY
+        self._workstation.mkdir()
+        self._clipboard: dict[str, str] = {}
+
+    def follow(self, steps: Iterable[Step]) -> None:
+        """Raises RuntimeError at the first command that fails."""
+        for step in steps:
+            match step:
+                case File(host, path, text):
+                    self._gateways[host].write(path, text)
+                case Edit(host, path):
+                    file = self._gateways[host].path(path)
+                    file.write_text(step.apply(file.read_text()))
+                case Command(host, text):
+                    if self.type(host, text).returncode:
+                        raise RuntimeError(f"{host}: `{text}` failed")
+
+    def type(self, host: str, command: str) -> subprocess.CompletedProcess[str]:
+        """Type a command, pasting the last request or token in place of its `...`."""
+        say(f"{host}# {command}")
+        for kind, text in self._clipboard.items():
+            command = command.replace(f"{kind}:...", text)
+        done = (
+            self._at_workstation(command)
+            if host == _AUTHORITY
+            else self._gateways[host].run(command, typed="y\n")
+        )
+        self._clipboard.update((found[1], found[0]) for found in _PASTED.finditer(done.stdout))
+        output = _PASTED.sub(r"\1:...", done.stderr + done.stdout)
+        if done.returncode:
+            output += f"exit status {done.returncode}\n"
+        print("".join(f"         {line}\n" for line in output.splitlines()), end="", flush=True)
+        return done
+
+    def _at_workstation(self, command: str) -> subprocess.CompletedProcess[str]:
+        """The workstation runs gossipsa from the checkout, and has no terminal for a passphrase."""
+        arguments = shlex.split(command)[1:]
+        if arguments[:2] == ["authority", "init"]:
+            arguments.append("--no-passphrase")
+        out, err = io.StringIO(), io.StringIO()
+        with (
+            contextlib.chdir(self._workstation),
+            contextlib.redirect_stdout(out),
+            contextlib.redirect_stderr(err),
+        ):
+            status = main(arguments)
+        return subprocess.CompletedProcess(command, status or 0, out.getvalue(), err.getvalue())

@@ -1,0 +1,58 @@
+"""What the drill needs to know about a deployment, beyond its manual page."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.network import Node, Port, Switch
+from tests.lab.acceptance.traffic import Flow
+from tests.lab.certificates import CertificateAuthority
+from tests.lab.clear_text import ClearPacket
+
+INTERNET = "internet"
+UPLINK = Switch("uplink")
+"""Carries all traffic between clients and gateways."""
+ACCESS_ROUTER = Node(ACCESS, [Port("uplink", "100.65.0.2/24", UPLINK)], ["default via 100.65.0.1"])
+
+
+def internet(ports: Sequence[Port], routes: Sequence[str] = ()) -> Node:
+    """Return the router between the clients' access router and the given links."""
+    uplink = Port("uplink", "100.65.0.1/24", UPLINK)
+    return Node(INTERNET, [uplink, *ports], [f"{PUBLIC_ADDRESSES} via 100.65.0.2", *routes])
+
+
+class Deployment:
+    """A network with gateways and users. The first gateway is the first to lose power."""
+
+    page: str
+    alternative = ""
+    """The heading of the page's subsections that do not apply."""
+    ike_daemon: str
+    gateways: Sequence[Node]
+    users: Sequence[User]
+    newcomers: tuple[User, User]
+    """One connects after the first gateway has rebooted, the other after the second power cut."""
+    server: str
+    """The address that every client pings."""
+    api_delay_s = 0.0
+
+    def build_network(self, scratch: Path) -> None:
+        """Create everything except gateways and clients."""
+        raise NotImplementedError
+
+    def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
+        """Add what the page assumes and does not show, such as keys and user accounts."""
+        raise NotImplementedError
+
+    def is_routed(self, gateway: Gateway) -> bool:
+        """Tell whether routers have picked up a gateway that has just booted."""
+        return True
+
+    def flows(self, clients: Mapping[str, Client], gateways: Sequence[Gateway]) -> list[Flow]:
+        """Return the traffic that must survive, given the connected clients and the gateways that stay up."""
+        return [Flow(f"{name} > server", name, each.address, self.server) for name, each in clients.items()]
+
+    def is_expected(self, packet: ClearPacket) -> bool:
+        """Tell whether an unencrypted packet on an outside link is part of the deployment."""
+        return False

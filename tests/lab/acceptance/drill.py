@@ -1,0 +1,228 @@
+"""One deployment from its starting point to the second power cut. Runs inside the lab's kernel:
+
+    python -m tests.lab.acceptance.drill DEPLOYMENT --image DIRECTORY --package FILE --results DIRECTORY
+
+It only observes. `tests/lab/test_acceptance.py` judges the findings.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+from typing import Any
+
+from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
+from tests.lab.acceptance.cloud import CloudVms
+from tests.lab.acceptance.console import Operator, say
+from tests.lab.acceptance.deployment import INTERNET, Deployment
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.manual import read_page
+from tests.lab.acceptance.network import OUTSIDE, shell
+from tests.lab.acceptance.one_lan import OneLan
+from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
+from tests.lab.acceptance.traffic import Traffic
+from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
+from tests.lab.certificates import CertificateAuthority
+from tests.lab.clear_text import ClearTextWatch
+from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
+from tests.lab.waiting import wait_until
+
+DEPLOYMENTS: dict[str, type[Deployment]] = {
+    "lan": OneLan,
+    "bird": SitesWithBird,
+    "frr": SitesWithFrr,
+    "cloud": CloudVms,
+}
+FINDINGS_FILE = "findings.json"
+
+_AFTER_CUT_S = 9.0
+"""Includes the rekey that follows a takeover."""
+_PATIENCE_S = 90
+_BIND_HA_PORT = """setpriv --reuid nobody --regid nogroup --clear-groups perl -MSocket -e '
+    for $address ("127.0.0.1", "127.0.0.2", "0.0.0.0") {
+        socket(S, PF_INET, SOCK_DGRAM, 0); setsockopt(S, SOL_SOCKET, SO_REUSEADDR, 1);
+        print bind(S, sockaddr_in(4510, inet_aton($address))) ? "bound\\n" : "refused\\n"
+    }'"""
+
+
+class Drill:
+    def __init__(self, deployment: Deployment, *, image: Path, package: Path, results: Path) -> None:
+        self._deployment = deployment
+        self._results = results
+        self._scratch = Path(os.environ[SCRATCH_ENVIRONMENT_NAME])
+        self._authority = CertificateAuthority()
+        self._gateways = [Gateway(node, image=image, scratch=self._scratch) for node in deployment.gateways]
+        for gateway in self._gateways:
+            shutil.copy(package, gateway.path("/root"))
+        by_name = {gateway.name: gateway for gateway in self._gateways}
+        self._operator = Operator(by_name, scratch=self._scratch)
+        self._page = read_page(deployment.page, list(by_name), skip=deployment.alternative)
+        self._hosts: list[Client] = []
+        self._connected: dict[str, Client] = {}
+        self.findings: dict[str, Any] = {"traffic": {}, "doctor": {}, "addresses": {}, "ha_port": {}}
+
+    def run(self) -> None:
+        self._deployment.build_network(self._scratch)
+        for router in (ACCESS, INTERNET):
+            shell("tc qdisc add dev uplink root netem delay 20ms", namespace=router)
+        watch = ClearTextWatch(self._results / "clear-text.pcap", namespace=OUTSIDE)
+        self._start_without_gossipsa()
+        self._install()
+        self._switch_over()
+        self._fail_twice()
+        leaks = [packet for packet in watch.stop() if not self._deployment.is_expected(packet)]
+        self.findings["clear_text"] = sorted({str(packet) for packet in leaks})
+
+    def keep_logs(self) -> None:
+        for client in self._hosts:
+            shutil.copyfile(client.charon.log, self._results / f"{client.name}.log")
+        for gateway in self._gateways:
+            (self._results / f"{gateway.name}.log").write_text(gateway.journal())
+
+    def _start_without_gossipsa(self) -> None:
+        self._operator.follow(self._page.pop("Starting point"))
+        for gateway in self._gateways:
+            self._deployment.equip(gateway, self._authority)
+        self._boot(self._gateways)
+        for user in self._deployment.users:
+            self._add_client(user)
+
+    def _install(self) -> None:
+        """Follow the page up to its maintenance window. No client may notice."""
+        sessions = self._sessions()
+        with self._traffic("installation", self._gateways, interval_s=1.0):
+            while (section := next(iter(self._page))) != "Switch over":
+                self._operator.follow(self._page.pop(section))
+                self._try_ha_port(section, self._gateways[0])
+        self.findings["sessions_kept_by_installation"] = self._sessions() == sessions
+        self.findings["doctor"]["before the restart"] = self._doctor(self._gateways[0])
+
+    def _switch_over(self) -> None:
+        self._operator.follow(self._page.pop("Switch over"))
+        self._wait_routed(self._gateways)
+        for client in self._connected.values():
+            client.use_later_server()
+            self._connect(client)
+        for steps in self._page.values():
+            self._operator.follow(steps)
+
+    def _fail_twice(self) -> None:
+        first, *others = self._gateways
+        capture = Capture(ACCESS, "uplink", self._results / "clients.pcap")
+        self._cut(first, "first cut")
+        with self._traffic("reboot", others, interval_s=0.25):
+            first.node.destroy()
+            self._boot([first])
+            self._add_client(self._deployment.newcomers[0])
+        self._try_ha_port("reboot", first)
+        self._cut(max(others, key=_kernel_sas), "second cut")
+        self._add_client(self._deployment.newcomers[1])
+        with self._traffic("end", self._gateways, interval_s=0.25):
+            time.sleep(3)
+        packets = capture.stop()
+        newcomers = {self._connected[user.name].public_address for user in self._deployment.newcomers}
+        from_clients = (
+            each for each in packets.ike if ip_address(each.source) in ip_network(PUBLIC_ADDRESSES)
+        )
+        handshakes = {
+            (packet.source, packet.spi_i)
+            for packet in from_clients
+            if packet.exchange == Exchange.IKE_SA_INIT and not packet.is_response
+        }
+        self.findings["handshakes"] = sorted(source for source, _ in handshakes if source not in newcomers)
+        self.findings["newcomers_seen"] = len(newcomers & {source for source, _ in handshakes})
+        self.findings["esp_packets"] = len(packets.esp)
+        self.findings["repeated_sequence_numbers"] = repeated_sequence_numbers(packets.esp)
+
+    def _cut(self, victim: Gateway, phase: str) -> None:
+        """Cut the power as soon as `doctor` on that gateway reports no problem."""
+        deadline_s = time.monotonic() + _PATIENCE_S
+        while (status := self._doctor(victim)) and time.monotonic() < deadline_s:
+            time.sleep(2)
+        self.findings["doctor"][phase] = status
+        sessions = self._sessions()
+        with self._traffic(phase, [each for each in self._gateways if each is not victim], interval_s=0.1):
+            time.sleep(1)
+            say(f"POWER CUT of {victim.name}, which has {_kernel_sas(victim)} SAs")
+            victim.cut_power()
+            time.sleep(_AFTER_CUT_S)
+        self.findings.setdefault("sessions_kept", {})[phase] = self._sessions() == sessions
+
+    @contextmanager
+    def _traffic(self, phase: str, gateways: Sequence[Gateway], *, interval_s: float) -> Iterator[None]:
+        flows = self._deployment.flows(self._connected, [each for each in gateways if each.is_up])
+        traffic = Traffic(flows, interval_s=interval_s)
+        yield
+        found = self.findings["traffic"][phase] = traffic.stop()
+        self.findings["addresses"][phase] = {name: each.address for name, each in self._connected.items()}
+        say(
+            f"{phase}: longest outage of each flow: { ({name: each['outage_s'] for name, each in found.items()}) }"
+        )
+
+    def _boot(self, gateways: Sequence[Gateway]) -> None:
+        for gateway in gateways:
+            gateway.power_on()
+        for gateway in gateways:
+            gateway.wait_booted()
+            say(f"{gateway.name} has booted")
+        self._wait_routed(gateways)
+
+    def _wait_routed(self, gateways: Sequence[Gateway]) -> None:
+        wait_until(
+            lambda: all(map(self._deployment.is_routed, gateways)),
+            timeout_s=_PATIENCE_S,
+            what="routes",
+            interval_s=1,
+        )
+
+    def _add_client(self, user: User) -> None:
+        client = Client(user, len(self._hosts) + 1, scratch=self._scratch, authority=self._authority)
+        self._hosts.append(client)
+        client.charon.wait_ready()
+        self._connect(client)
+
+    def _connect(self, client: Client) -> None:
+        wait_until(client.connect, timeout_s=_PATIENCE_S, what=f"{client.name} to connect", interval_s=0.5)
+        self._connected[client.name] = client
+        say(f"{client.name} has connected, with address {client.address}")
+
+    def _sessions(self) -> dict[str, str | None]:
+        return {name: client.session().get("responder-spi") for name, client in self._connected.items()}
+
+    def _doctor(self, gateway: Gateway) -> int:
+        return self._operator.type(gateway.name, "gossipsa doctor").returncode
+
+    def _try_ha_port(self, when: str, gateway: Gateway) -> None:
+        self.findings["ha_port"][when] = gateway.run(_BIND_HA_PORT).stdout.split()
+
+
+def _kernel_sas(gateway: Gateway) -> int:
+    return int(shell("ip xfrm state count", namespace=gateway.name).split()[-1])
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("deployment", choices=DEPLOYMENTS)
+    for option in ("--image", "--package", "--results"):
+        parser.add_argument(option, type=Path, required=True)
+    options = parser.parse_args()
+    drill = Drill(
+        DEPLOYMENTS[options.deployment](),
+        image=options.image,
+        package=options.package,
+        results=options.results,
+    )
+    try:
+        drill.run()
+    finally:
+        (options.results / FINDINGS_FILE).write_text(json.dumps(drill.findings, indent=1))
+        drill.keep_logs()
+
+
+if __name__ == "__main__":
+    main()

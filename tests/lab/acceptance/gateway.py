@@ -1,0 +1,134 @@
+"""A whole gateway: a container that boots systemd from a disk image, on its own network namespace."""
+
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+from tests.lab.acceptance.network import Node, shell
+from tests.lab.waiting import wait_until
+
+_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_BOOT_TIMEOUT_S = 120
+_COMMAND_TIMEOUT_S = 300
+
+_BOOT = """
+cd {root}
+mount -t proc proc proc
+mount -t sysfs -o ro sys sys
+mount -t cgroup2 cgroup2 sys/fs/cgroup
+mount -t tmpfs -o mode=755 run run
+mount -t tmpfs -o mode=755 dev dev
+cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev/
+mkdir -p mnt/lab
+pivot_root . mnt/lab
+unset LD_PRELOAD
+umount -l /mnt/lab
+exec env -i container=lab /lib/systemd/systemd --show-status=no
+"""
+
+
+class Gateway:
+    """One host. Its disk survives a power cut; its processes and kernel network state do not."""
+
+    def __init__(self, node: Node, *, image: Path, scratch: Path) -> None:
+        self.name = node.name
+        self.node = node
+        self._scratch = scratch
+        self._root = scratch / self.name / "root"
+        self._boots = 0
+        self._process: subprocess.Popen[bytes] | None = None
+        self._init_pid = 0
+        shell(f"""
+            mkdir -p {self._root} {scratch}/cgroups
+            mountpoint -q {scratch}/cgroups || mount -t cgroup2 cgroup2 {scratch}/cgroups
+            cd {self._root.parent}
+            mkdir changes work
+            mount -t overlay overlay -o lowerdir={image},upperdir=changes,workdir=work root
+        """)
+        self.write("/etc/hostname", f"{self.name}\n")
+        self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n")
+        self.write("/etc/resolv.conf", "")
+        self.write("/etc/machine-id", f"{os.urandom(16).hex()}\n")
+        self.write("/etc/sysctl.d/forward.conf", "net.ipv4.ip_forward = 1\n")
+        # Stands in for the vDSO, which user-mode Linux lacks.
+        shutil.copy(os.environ["LD_PRELOAD"], self.path("/usr/local/lib/clock.so"))
+        self.write("/etc/ld.so.preload", "/usr/local/lib/clock.so\n")
+
+    @property
+    def is_up(self) -> bool:
+        return self._process is not None
+
+    def path(self, path: str) -> Path:
+        """Return where the lab finds one of the gateway's files."""
+        return self._root / path.lstrip("/")
+
+    def write(self, path: str, text: str) -> None:
+        self.path(path).parent.mkdir(parents=True, exist_ok=True)
+        self.path(path).write_text(text)
+
+    def enable(self, unit: str) -> None:
+        """Enable a unit before the first boot."""
+        link = self.path(f"/etc/systemd/system/multi-user.target.wants/{unit}.service")
+        link.symlink_to(f"/lib/systemd/system/{unit}.service")
+
+    def power_on(self) -> None:
+        """Start booting; `wait_booted` waits for the end."""
+        self.node.plug_in()
+        self._boots += 1
+        self._cgroup.mkdir()
+        unshare = "unshare --pid --fork --kill-child --mount --uts --ipc --cgroup"
+        join = f"echo $$ > {self._cgroup}/cgroup.procs"
+        start = f'{join}; exec nsenter --net=/run/netns/{self.name} {unshare} sh -ec "$0"'
+        self._process = subprocess.Popen(["sh", "-ec", start, _BOOT.format(root=self._root)])
+
+    def wait_booted(self) -> None:
+        """Wait until systemd has started every unit."""
+        init = self._cgroup / "init.scope/cgroup.procs"
+
+        def has_systemd() -> bool:
+            pids = init.read_text().split() if init.exists() else []
+            ready = [pid for pid in pids if Path(f"/proc/{pid}/root/run/systemd/private").exists()]
+            self._init_pid = min(map(int, ready), default=0)
+            return bool(ready)
+
+        wait_until(has_systemd, timeout_s=_BOOT_TIMEOUT_S, what=f"systemd of {self.name}", interval_s=0.5)
+        self.run("systemctl is-system-running --wait")
+
+    def cut_power(self) -> None:
+        assert self._process is not None
+        self.node.disconnect()
+        os.kill(self._init_pid, signal.SIGKILL)
+        self._process.wait()
+        self._process = None
+
+    def run(self, command: str, *, typed: str = "") -> subprocess.CompletedProcess[str]:
+        """Run a command as root, in a session of the gateway.
+
+        Args:
+            typed: the operator's answers to prompts.
+        """
+        session = self._cgroup / "operator"
+        session.mkdir(exist_ok=True)
+        enter = f'echo $$ > {session}/cgroup.procs; exec nsenter -t {self._init_pid} -a sh -c "cd /root; $0"'
+        return subprocess.run(
+            ["sh", "-ec", enter, command],
+            env={"PATH": _PATH, "HOME": "/root", "LANG": "C.UTF-8"},
+            input=typed,
+            capture_output=True,
+            text=True,
+            timeout=_COMMAND_TIMEOUT_S,
+            check=False,
+        )
+
+    def journal(self) -> str:
+        """Return the log of all boots. The gateway may be down."""
+        read = "journalctl --directory /var/log/journal --no-hostname --no-pager -o short-precise"
+        return shell(
+            f"unshare --mount --pid --fork --root={self._root} --mount-proc env -u LD_PRELOAD {read}"
+        )
+
+    @property
+    def _cgroup(self) -> Path:
+        return self._scratch / "cgroups" / f"{self.name}-{self._boots}"

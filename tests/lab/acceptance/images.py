@@ -1,0 +1,48 @@
+"""Disk images of gateways without gossipsa: Debian with systemd, strongSwan and routing daemons."""
+
+from tests.lab.debian_root import DebianRoot
+from tests.lab.systems import System
+
+CHARON_SYSTEMD = "charon-systemd"
+STARTER = "strongswan-charon"
+
+_COMMON = (
+    *("systemd", "systemd-sysv", "python3", "iproute2", "iptables", "iptables-persistent", "procps"),
+    *("libstrongswan-standard-plugins", "libcharon-extauth-plugins", "keepalived", "bird2", "frr"),
+)
+
+# The lab has no network, so apt gets a local repository. It offers both IKE daemons: a package of ours
+# with the wrong relations would replace the running one, as it would on a real gateway.
+_SCRIPT = """
+mkdir -p /srv/repository && cd /srv/repository
+apt-get -q install -y --download-only libcharon-extra-plugins nftables strongswan-swanctl
+mv /var/cache/apt/archives/*.deb .
+apt-get -q download charon-systemd strongswan-charon strongswan-starter
+for file in *.deb; do
+    dpkg-deb --field "$file"
+    printf 'Filename: ./%s\\nSize: %s\\nSHA256: %s\\n\\n' "$file" "$(stat -c %s "$file")" \\
+        "$(sha256sum < "$file" | cut -d' ' -f1)"
+done > Packages
+echo 'deb [trusted=yes] file:/srv/repository ./' > /etc/apt/sources.list
+apt-get -q update
+
+# User-mode Linux has no nftables for IPv4.
+update-alternatives --set iptables /usr/sbin/iptables-legacy
+update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy
+systemctl disable bird frr keepalived
+systemctl mask getty.target timers.target ldconfig.service e2scrub_reap.service systemd-logind.service
+rm /usr/sbin/policy-rc.d
+"""
+
+
+def gateway_image(system: System, ike_daemon: str) -> DebianRoot:
+    """Return the image of a gateway that runs the given Debian package of charon."""
+    base = DebianRoot(name=f"{system.name}-gateway", suite=system.suite, packages=_COMMON, has_python=False)
+    return DebianRoot(
+        name=f"{system.name}-{ike_daemon}",
+        suite=system.suite,
+        packages=(ike_daemon,),
+        has_python=False,
+        base=base,
+        script=_SCRIPT,
+    )

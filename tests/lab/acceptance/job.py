@@ -1,0 +1,67 @@
+"""Prepares a drill from outside: builds the package and the image, and boots the kernel."""
+
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.lab import kernel
+from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.images import gateway_image
+from tests.lab.debian_root import RootUnavailableError
+from tests.lab.scenario_job import REPOSITORY, compile_sources
+from tests.lab.systems import System
+
+_TIMEOUT_S = 900
+
+
+def build_package(system: System, directory: Path) -> Path:
+    """Build this checkout's Debian package into an empty directory."""
+    command = [
+        sys.executable,
+        "packaging/debian_package.py",
+        "--system",
+        system.name,
+        "--out",
+        str(directory),
+    ]
+    subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
+    (package,) = directory.glob("gossipsa_*.deb")
+    return package
+
+
+def run_drill(
+    name: str,
+    *,
+    system: System,
+    package: Path,
+    results: Path,
+    show: Callable[[str], None] = lambda text: None,
+) -> kernel.JobResult:
+    """Run one deployment. Its transcript, findings, logs and captures are in `results` afterwards.
+
+    Raises:
+        KernelUnavailableError: the lab cannot run on this machine.
+        JobTimeoutError: the drill did not end in time.
+    """
+    kernel.prepare(system)
+    image = gateway_image(system, DEPLOYMENTS[name].ike_daemon)
+    try:
+        image.make()
+    except RootUnavailableError as error:
+        raise kernel.KernelUnavailableError(str(error)) from None
+    compile_sources(system)
+    results.mkdir(parents=True, exist_ok=True)
+    options = ["--image", str(image.path), "--package", str(package), "--results", str(results)]
+    done = kernel.run_job(
+        [sys.executable, "-m", "tests.lab.acceptance.drill", name, *options],
+        results=results,
+        directory=REPOSITORY,
+        timeout_s=_TIMEOUT_S,
+        system=system,
+        shared=[image.path, package.parent],
+        needs_own_kernel=True,
+        show=show,
+    )
+    (results / "transcript.txt").write_text(done.console)
+    return done

@@ -1,0 +1,101 @@
+"""Namespaces and Ethernet switches.
+
+Every link passes through a switch. A router therefore sees no loss of carrier when a gateway loses power,
+and keeps its routes and ARP entries until its own timers expire.
+"""
+
+import dataclasses
+import subprocess
+import zlib
+from collections.abc import Sequence
+
+OUTSIDE = "outside"
+"""The namespace of all switches that carry untrusted links."""
+INSIDE = "inside"
+
+
+def shell(script: str, *, namespace: str | None = None) -> str:
+    """Run shell commands, optionally in a network namespace. Raises RuntimeError if one fails."""
+    enter = ["nsenter", f"--net=/run/netns/{namespace}"] if namespace else []
+    done = subprocess.run(
+        [*enter, "sh", "-ec", script], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
+    if done.returncode:
+        raise RuntimeError(f"{script}\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def ip(namespace: str, *commands: str) -> None:
+    """Run commands of `ip` in one process: starting processes is slow in user-mode Linux."""
+    subprocess.run(["ip", "-n", namespace, "-batch", "-"], input="\n".join(commands), text=True, check=True)
+
+
+@dataclasses.dataclass(frozen=True)
+class Switch:
+    name: str
+    side: str = OUTSIDE
+
+
+@dataclasses.dataclass(frozen=True)
+class Port:
+    """An interface with its address, plugged into a switch."""
+
+    interface: str
+    address: str
+    switch: Switch
+
+
+@dataclasses.dataclass(frozen=True)
+class Node:
+    """A network namespace with its ports and static routes."""
+
+    name: str
+    ports: Sequence[Port]
+    routes: Sequence[str] = ()
+
+    def plug_in(self) -> None:
+        """Create the namespace. The MAC addresses are the same each time."""
+        subprocess.run(["ip", "netns", "add", self.name], check=True)
+        own = ["link set lo up"]
+        for port in self.ports:
+            cable = self._cable(port)
+            mac = f"02:00:{bytes.fromhex(cable[1:]).hex(':')}"
+            ip(
+                port.switch.side,
+                f"link add {cable} type veth peer name {port.interface} address {mac} netns {self.name}",
+                f"link set {cable} master {port.switch.name} up",
+            )
+            own += [f"address add {port.address} dev {port.interface}", f"link set {port.interface} up"]
+        ip(self.name, *own, *(f"route add {route}" for route in self.routes))
+
+    def disconnect(self) -> None:
+        """Stop all traffic without telling any neighbour."""
+        for side in {port.switch.side for port in self.ports}:
+            ip(
+                side,
+                *(
+                    f"link set {self._cable(port)} nomaster"
+                    for port in self.ports
+                    if port.switch.side == side
+                ),
+            )
+
+    def destroy(self) -> None:
+        """Delete the namespace with its addresses, SAs and firewall rules."""
+        for port in self.ports:
+            ip(port.switch.side, f"link delete {self._cable(port)}")
+        subprocess.run(["ip", "netns", "delete", self.name], check=True)
+
+    def _cable(self, port: Port) -> str:
+        return f"c{zlib.crc32(f'{self.name}/{port.interface}'.encode()):08x}"
+
+
+def build(switches: Sequence[Switch], *, routers: Sequence[Node], hosts: Sequence[Node] = ()) -> None:
+    """Create the switches, and everything except gateways and clients."""
+    for side in (OUTSIDE, INSIDE):
+        subprocess.run(["ip", "netns", "add", side], check=True)
+        ip(side, *(f"link add {each.name} up type bridge" for each in switches if each.side == side))
+    for node in (*routers, *hosts):
+        node.plug_in()
+    for router in routers:
+        shell("echo 1 > /proc/sys/net/ipv4/ip_forward", namespace=router.name)
