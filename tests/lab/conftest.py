@@ -33,7 +33,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         if item.get_closest_marker("lab"):
             system = getattr(item, "callspec", None) and item.callspec.params.get("run_scenario")
-            item.add_marker(pytest.mark.xdist_group(f"{item.path.name}-{system}"))
+            if not item.get_closest_marker("xdist_group"):
+                item.add_marker(pytest.mark.xdist_group(f"{item.path.name}-{system}"))
             if not asked_for:
                 item.add_marker(skip)
 

@@ -17,7 +17,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def socket_in(namespace: str, make: Callable[[], Sockets]) -> Sockets:
-    """Return the socket, or the object with sockets, that `make` creates while its thread is in the namespace.
+    """Return the sockets that `make` creates while its thread is in the namespace.
 
     Raises:
         OSError: the namespace cannot be entered, or `make` failed.

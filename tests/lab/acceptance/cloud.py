@@ -1,5 +1,6 @@
 """Two cloud VMs behind 1:1 NAT, set up as popular installer scripts do it."""
 
+import itertools
 import socket
 import threading
 import time
@@ -110,7 +111,7 @@ class CloudVms(Deployment):
             connection, _ = listener.accept()
             with connection, connection.makefile() as request:
                 words = request.readline().split()
-                options = dict(zip(words, words[1:], strict=False))
+                options = dict(itertools.pairwise(words))
                 if words[:2] == ["ec2", "assign-private-ip-addresses"] and "--allow-reassignment" in words:
                     time.sleep(self.api_delay_s)
                     vm = _INTERFACE_IDS[options["--network-interface-id"]]

@@ -160,9 +160,8 @@ class Drill:
         yield
         found = self.findings["traffic"][phase] = traffic.stop()
         self.findings["addresses"][phase] = {name: each.address for name, each in self._connected.items()}
-        say(
-            f"{phase}: longest outage of each flow: { ({name: each['outage_s'] for name, each in found.items()}) }"
-        )
+        outages = ", ".join(f"{name} {each['outage_s']} s" for name, each in found.items())
+        say(f"{phase}: longest outages: {outages}")
 
     def _boot(self, gateways: Sequence[Gateway]) -> None:
         for gateway in gateways:

@@ -21,7 +21,7 @@ mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 run run
 mount -t tmpfs -o mode=755 dev dev
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev/
-mkdir -p mnt/lab
+mkdir -p dev/pts mnt/lab
 pivot_root . mnt/lab
 unset LD_PRELOAD
 umount -l /mnt/lab

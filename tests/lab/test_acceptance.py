@@ -1,0 +1,108 @@
+"""The installed package on existing gateways, set up by the manual, through two power cuts.
+
+`.ci/run` runs every deployment on the machine's own system, and `make lab` on both.
+"""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.lab import kernel, systems
+from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE
+from tests.lab.acceptance.job import build_package, run_drill
+from tests.lab.conftest import LAB_ENVIRONMENT_NAME
+from tests.lab.debian_root import cache, locked
+
+pytestmark = pytest.mark.lab
+
+OUTAGE_MAX_S = 2.0
+CUTS = ("first cut", "second cut")
+
+
+def _drill(deployment, system):
+    name = f"{deployment}-{system}"
+    marks = [pytest.mark.xdist_group(f"acceptance-{name}")]
+    if system != systems.own().name:
+        marks.append(pytest.mark.long)
+    return pytest.param((deployment, system), id=name, marks=marks)
+
+
+@pytest.fixture(scope="session")
+def package_for(tmp_path_factory):
+    built = {}
+
+    def package_for(system):
+        if system.name not in built:
+            # Two builds at once would disturb each other in the checkout.
+            with locked(cache() / "package.lock"):
+                built[system.name] = build_package(system, tmp_path_factory.mktemp("package"))
+        return built[system.name]
+
+    return package_for
+
+
+@pytest.fixture(
+    scope="module", params=[_drill(each, system) for system in systems.chosen() for each in DEPLOYMENTS]
+)
+def found(request, package_for, tmp_path_factory):
+    deployment, system = request.param[0], systems.system(request.param[1])
+    if (reason := kernel.why_unavailable(system)) and os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
+        pytest.skip(f"the lab cannot run on {system.name}: {reason}")
+    name = f"acceptance-{deployment}-{system.name}"
+    kept = os.environ.get("GOSSIPSA_LAB_RESULTS")
+    results = Path(kept).resolve() / name if kept else tmp_path_factory.mktemp(name)
+    cache().mkdir(parents=True, exist_ok=True)
+    done = run_drill(deployment, system=system, package=package_for(system), results=results)
+    assert done.exit_status == 0, f"logs are in {results}\n{done.console[-8000:]}"
+    findings = json.loads((results / FINDINGS_FILE).read_text())
+    return {**findings, "api_delay_s": DEPLOYMENTS[deployment].api_delay_s}
+
+
+def test_installing_and_joining_disturbs_no_client(found):
+    assert found["sessions_kept_by_installation"]
+    traffic = found["traffic"]["installation"]
+    assert all(flow["sent"] > 10 for flow in traffic.values())
+    assert {name: flow["lost"] for name, flow in traffic.items()} == dict.fromkeys(traffic, 0)
+
+
+@pytest.mark.parametrize("phase", [*CUTS, "reboot", "end"])
+def test_every_flow_resumes_within_two_seconds(found, phase):
+    limit_s = OUTAGE_MAX_S + (found["api_delay_s"] if phase in CUTS else 0)
+    outages = {name: flow["outage_s"] for name, flow in found["traffic"][phase].items()}
+    assert max(outages.values()) <= limit_s, outages
+
+
+@pytest.mark.parametrize("phase", CUTS)
+def test_the_power_cut_hit_a_gateway_with_clients(found, phase):
+    assert any(flow["lost"] for flow in found["traffic"][phase].values())
+
+
+def test_no_client_reconnects(found):
+    assert found["newcomers_seen"] == 2, "the capture misses handshakes"
+    assert found["handshakes"] == []
+    assert found["sessions_kept"] == dict.fromkeys(CUTS, True)
+
+
+def test_nothing_leaves_in_the_clear(found):
+    assert found["clear_text"] == []
+
+
+def test_no_sequence_number_is_used_twice(found):
+    assert found["esp_packets"] > 500
+    assert found["repeated_sequence_numbers"] == []
+
+
+def test_no_two_clients_have_one_virtual_ip(found):
+    addresses = found["addresses"]["end"]
+    assert len(set(addresses.values())) == len(addresses), addresses
+
+
+def test_doctor_passes_only_once_clients_are_protected(found):
+    assert found["doctor"] == {"before the restart": 1, "first cut": 0, "second cut": 0}
+
+
+def test_a_local_user_cannot_bind_the_ha_port(found):
+    assert {"Install gossipsa", "reboot"} <= found["ha_port"].keys()
+    assert found["ha_port"] == {when: ["refused"] * 3 for when in found["ha_port"]}
