@@ -39,6 +39,8 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "cloud": CloudVms,
 }
 FINDINGS_FILE = "findings.json"
+BYTECODE = "bytecode"
+"""A directory beside the package, with the files that its installation would compile."""
 
 _AFTER_CUT_S = 9.0
 """Includes the rekey that follows a takeover."""
@@ -56,7 +58,8 @@ class Drill:
         self._results = results
         self._scratch = Path(os.environ[SCRATCH_ENVIRONMENT_NAME])
         self._authority = CertificateAuthority()
-        self._gateways = [Gateway(node, image=image, scratch=self._scratch) for node in deployment.gateways]
+        layers = (package.with_name(BYTECODE), image)
+        self._gateways = [Gateway(node, layers=layers, scratch=self._scratch) for node in deployment.gateways]
         for gateway in self._gateways:
             shutil.copy(package, gateway.path("/root"))
         by_name = {gateway.name: gateway for gateway in self._gateways}

@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from tests.lab.acceptance.network import Node, shell
@@ -22,6 +23,8 @@ mount -t tmpfs -o mode=755 run run
 mount -t tmpfs -o mode=755 dev dev
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev/
 mkdir -p dev/pts mnt/lab
+mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
+ln -s pts/ptmx dev/ptmx
 pivot_root . mnt/lab
 unset LD_PRELOAD
 umount -l /mnt/lab
@@ -32,7 +35,7 @@ exec env -i container=lab /lib/systemd/systemd --show-status=no
 class Gateway:
     """One host. Its disk survives a power cut; its processes and kernel network state do not."""
 
-    def __init__(self, node: Node, *, image: Path, scratch: Path) -> None:
+    def __init__(self, node: Node, *, layers: Sequence[Path], scratch: Path) -> None:
         self.name = node.name
         self.node = node
         self._scratch = scratch
@@ -45,7 +48,7 @@ class Gateway:
             mountpoint -q {scratch}/cgroups || mount -t cgroup2 cgroup2 {scratch}/cgroups
             cd {self._root.parent}
             mkdir changes work
-            mount -t overlay overlay -o lowerdir={image},upperdir=changes,workdir=work root
+            mount -t overlay overlay -o lowerdir={":".join(map(str, layers))},upperdir=changes,workdir=work root
         """)
         self.write("/etc/hostname", f"{self.name}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n")

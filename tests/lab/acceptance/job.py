@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.lab import kernel
-from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.drill import BYTECODE, DEPLOYMENTS
 from tests.lab.acceptance.images import gateway_image
 from tests.lab.debian_root import RootUnavailableError
 from tests.lab.scenario_job import REPOSITORY, compile_sources
@@ -27,7 +27,19 @@ def build_package(system: System, directory: Path) -> Path:
     ]
     subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
     (package,) = directory.glob("gossipsa_*.deb")
+    _compile(package, system)
     return package
+
+
+def _compile(package: Path, system: System) -> None:
+    """Compile the package's modules once, at native speed. On each gateway it would take 15 s."""
+    tree = package.with_name(BYTECODE)
+    subprocess.run(["dpkg-deb", "--extract", package, tree], check=True)
+    kernel.prepare(system)
+    compile_all = [system.python, "-m", "compileall", "-q", "-s", str(tree), "-p", "/", str(tree)]
+    subprocess.run(system.command(compile_all, shared=[tree]), check=True)
+    subprocess.run(["find", tree, "!", "-type", "d", "!", "-name", "*.pyc", "-delete"], check=True)
+    subprocess.run(["find", tree, "-type", "d", "-empty", "-delete"], check=True)
 
 
 def run_drill(
