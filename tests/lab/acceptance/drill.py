@@ -119,7 +119,6 @@ class Drill:
         capture = Capture(ACCESS, "uplink", self._results / "clients.pcap")
         self._cut(first, "first cut")
         with self._traffic("reboot", others, interval_s=0.25):
-            first.node.destroy()
             self._boot([first])
             self._add_client(self._deployment.newcomers[0])
         self._try_ha_port("reboot", first)

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import signal
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -40,6 +39,7 @@ class Gateway:
         self.node = node
         self._scratch = scratch
         self._root = scratch / self.name / "root"
+        self.is_up = False
         self._boots = 0
         self._process: subprocess.Popen[bytes] | None = None
         self._init_pid = 0
@@ -59,10 +59,6 @@ class Gateway:
         shutil.copy(os.environ["LD_PRELOAD"], self.path("/usr/local/lib/clock.so"))
         self.write("/etc/ld.so.preload", "/usr/local/lib/clock.so\n")
 
-    @property
-    def is_up(self) -> bool:
-        return self._process is not None
-
     def path(self, path: str) -> Path:
         """Return where the lab finds one of the gateway's files."""
         return self._root / path.lstrip("/")
@@ -78,7 +74,9 @@ class Gateway:
 
     def power_on(self) -> None:
         """Start booting; `wait_booted` waits for the end."""
+        self._discard_memory()
         self.node.plug_in()
+        self.is_up = True
         self._boots += 1
         self._cgroup.mkdir()
         unshare = "unshare --pid --fork --kill-child --mount --uts --ipc --cgroup"
@@ -100,11 +98,18 @@ class Gateway:
         self.run("systemctl is-system-running --wait")
 
     def cut_power(self) -> None:
-        assert self._process is not None
+        """Disconnect and freeze it. Ending its processes now would take the lab's one processor."""
         self.node.disconnect()
-        os.kill(self._init_pid, signal.SIGKILL)
-        self._process.wait()
-        self._process = None
+        (self._cgroup / "cgroup.freeze").write_text("1")
+        self.is_up = False
+
+    def _discard_memory(self) -> None:
+        if self._process is not None:
+            (self._cgroup / "cgroup.kill").write_text("1")
+            self._process.wait()
+            events = self._cgroup / "cgroup.events"
+            wait_until(lambda: "populated 0" in events.read_text(), timeout_s=30, what="processes to end")
+            self.node.destroy()
 
     def run(self, command: str, *, typed: str = "") -> subprocess.CompletedProcess[str]:
         """Run a command as root, in a session of the gateway.

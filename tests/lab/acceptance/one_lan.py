@@ -48,6 +48,8 @@ class OneLan(Deployment):
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
         credentials.for_swanctl(gateway, authority, [*self.users, *self.newcomers])
         gateway.enable("keepalived")
+        # With this script, `systemctl disable` takes 9 s in user-mode Linux.
+        gateway.path("/etc/init.d/keepalived").unlink()
 
     def is_expected(self, packet: ClearPacket) -> bool:
         return packet.protocol == _VRRP
