@@ -64,7 +64,8 @@ def read_page(name: str, gateways: Sequence[str], *, skip: str = "") -> dict[str
         if heading:
             section, subsection = (heading, "") if level == "##" else (section, heading)
         elif not skip or subsection != skip:
-            sections.setdefault(section, []).extend(_steps(language, block, values))
+            for step in _steps(language, block, values):
+                sections.setdefault(section, []).append(step)
     return sections
 
 

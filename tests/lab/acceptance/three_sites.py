@@ -27,7 +27,7 @@ router id 10.0.8.1;
 protocol device { }
 protocol direct { ipv4; }
 protocol kernel { ipv4 { export where source = RTS_BGP; }; }
-template bgp gateway {
+template bgp sites {
     local as 64512;
     rr client;
     hold time 30;
@@ -75,7 +75,7 @@ class SitesWithBird(Deployment):
             hosts=[Node("server", [Port("eth0", f"{self.server}/24", _SERVERS)], ["default via 10.0.8.1"])],
         )
         peers = "".join(
-            f"protocol bgp {name} from gateway {{ neighbor 10.0.{number}.10 as 64512; }}\n"
+            f"protocol bgp {name} from sites {{ neighbor 10.0.{number}.10 as 64512; }}\n"
             for name, number in _NUMBER.items()
         )
         (scratch / "core.conf").write_text(_ROUTE_REFLECTOR + peers)

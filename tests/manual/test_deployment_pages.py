@@ -1,0 +1,45 @@
+"""Quick checks of the pages that the acceptance lab follows."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.manual import Edit, File, read_page
+
+
+def final_files(name):
+    """Return the files of a deployment after all edits, by host and path."""
+    deployment = DEPLOYMENTS[name]
+    page = read_page(deployment.page, [each.name for each in deployment.gateways], skip=deployment.alternative)
+    files = {(each.name, "/etc/frr/daemons"): "bgpd=no\n" for each in deployment.gateways}
+    for step in (step for steps in page.values() for step in steps):
+        if isinstance(step, File):
+            files[step.host, step.path] = step.text
+        elif isinstance(step, Edit):
+            files[step.host, step.path] = step.apply(files[step.host, step.path])
+    return files
+
+
+@pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_edits_remove_the_old_pool_on_every_gateway(name):
+    configurations = [
+        text for (_, path), text in final_files(name).items() if path.endswith(("swanctl.conf", "ipsec.conf"))
+    ]
+    assert len(configurations) == len(DEPLOYMENTS[name].gateways)
+    assert not any("addrs = 10." in text or "rightsourceip=10." in text for text in configurations)
+
+
+def test_each_gateway_gets_its_own_values():
+    text = final_files("frr")["frankfurt", "/etc/frr/frr.conf"]
+    assert "router-id 10.0.3.10\n" in text
+    assert "neighbor 10.0.3.1 next-hop-self" in text
+    assert "10.0.1." not in text
+
+
+@pytest.mark.skipif(shutil.which("bird") is None, reason="needs BIRD")
+def test_bird_accepts_its_configuration(tmp_path):
+    file = tmp_path / "bird.conf"
+    file.write_text(final_files("bird")["amsterdam", "/etc/bird/bird.conf"])
+    subprocess.run(["bird", "-p", "-c", file], check=True)
