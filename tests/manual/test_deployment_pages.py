@@ -12,7 +12,9 @@ from tests.lab.acceptance.manual import Edit, File, read_page
 def final_files(name):
     """Return the files of a deployment after all edits, by host and path."""
     deployment = DEPLOYMENTS[name]
-    page = read_page(deployment.page, [each.name for each in deployment.gateways], skip=deployment.alternative)
+    page = read_page(
+        deployment.page, [each.name for each in deployment.gateways], skip=deployment.alternative
+    )
     files = {(each.name, "/etc/frr/daemons"): "bgpd=no\n" for each in deployment.gateways}
     for step in (step for steps in page.values() for step in steps):
         if isinstance(step, File):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,6 +14,7 @@ import pytest
 from gossipsa.cli.new_configuration import CHARON_SETTINGS
 from gossipsa.config import load_configuration
 from gossipsa.strongswan.configuration_file import read_settings
+from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.manual.hosts import Hosts
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -24,7 +24,6 @@ YEARS = (
     "renewal",
     "client-not-carried",
     "emptying",
-    "with-bgp",
     "upgrade",
     "stolen-key",
     "identities",
@@ -32,6 +31,8 @@ YEARS = (
 """One mesh lives through these."""
 ELSEWHERE = ("behind-nat",)
 """Written for a mesh whose gateways are somewhere else."""
+DEPLOYED = {each.page for each in DEPLOYMENTS.values()}
+"""The acceptance lab follows these."""
 FINDS_FAULTS = "gossipsa doctor"
 """There is no IKE daemon here, and it says so."""
 
@@ -81,7 +82,11 @@ def test_gateway_behind_nat_joins(tmp_path: Path) -> None:
 
 
 def test_every_page_with_commands_is_followed() -> None:
-    assert {page.stem for page in DOCS.glob("*.md") if list(commands(page.stem))} == {*YEARS, *ELSEWHERE}
+    assert {page.stem for page in DOCS.glob("*.md") if list(commands(page.stem))} == {
+        *YEARS,
+        *ELSEWHERE,
+        *DEPLOYED,
+    }
 
 
 def blocks(language: str) -> list[str]:
@@ -103,14 +108,6 @@ def test_settings_of_charon_are_those_that_init_writes(tmp_path: Path) -> None:
     written = read_settings(file)
     file.write_text(blocks("conf")[0])
     assert read_settings(file) == written
-
-
-@pytest.mark.skipif(shutil.which("bird") is None, reason="needs BIRD")
-def test_bird_takes_its_configuration(tmp_path: Path) -> None:
-    file = tmp_path / "bird.conf"
-    (text,) = blocks("bird")
-    file.write_text(text)
-    subprocess.run(["bird", "-p", "-c", file], check=True)
 
 
 def anchors(page: Path) -> set[str]:
