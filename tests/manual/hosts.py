@@ -2,7 +2,7 @@
 
 Each has a name, /etc, /run, /var/lib and /srv of its own. All share one loopback interface that leads
 nowhere else, so that each is told which address is its own. What is real: every gossipsa command, the
-daemons, and what they say to each other. What stands in: systemd, apt, ssh and BIRD; and the daemons have
+daemons, and what they say to each other. What stands in: systemd, apt and ssh; and the daemons have
 the in-memory kernel.
 """
 
@@ -18,8 +18,6 @@ from pathlib import Path
 _COPIED = ("passwd", "group", "nsswitch.conf", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "alternatives")
 """Of /etc: what programs need to run."""
 _BINDS = {"etc": "/etc", "run": "/run", "var": "/var/lib", "srv": "/srv"}
-_NAT = ("10.0.0.5", "198.51.100.10")
-"""Both sides of a static NAT, of the page about it."""
 _TIMEOUT_S = 60
 _TEXT = re.compile(r"gossipsa-(?:request|token|authority):[A-Za-z0-9+/=]+")
 
@@ -45,7 +43,6 @@ cp "$1" "{hosts}/${{host#*@}}/srv/${{2#*:}}"
 """
 _GOSSIPSA = """#!/bin/sh
 case "$1 $2 $*" in
-    "init "*--listen*) ;;
     "init "*) set -- "$@" --listen "$ADDRESS" ;;
     "authority rotate "*--successor*)
         set -- "$@" --passphrase-file /srv/pass --successor-passphrase-file /srv/pass ;;
@@ -71,13 +68,11 @@ class Hosts:
         self._programs.mkdir()
         names = {"python": sys.executable, "hosts": self._directory}
         programs = {"systemctl": _SYSTEMCTL, "scp": _SCP, "gossipsa": _GOSSIPSA}
-        for name in ("apt", "birdc"):
-            programs[name] = "#!/bin/sh\n"
+        programs["apt"] = "#!/bin/sh\n"
         for name, text in programs.items():
             (self._programs / name).write_text(text.format(**names))
             (self._programs / name).chmod(0o755)
-        own = "; ".join(f"ip address add {address}/32 dev lo" for address in _NAT)
-        up = f"ip link set lo up; {own}; echo; exec sleep 600"
+        up = "ip link set lo up; echo; exec sleep 600"
         self._network = subprocess.Popen(
             ["unshare", "--net", "--pid", "--fork", "--kill-child", "sh", "-c", up], stdout=subprocess.PIPE
         )

@@ -43,12 +43,13 @@ class Gateway:
         self._boots = 0
         self._process: subprocess.Popen[bytes] | None = None
         self._init_pid = 0
+        lower = ":".join(map(str, layers))
         shell(f"""
             mkdir -p {self._root} {scratch}/cgroups
             mountpoint -q {scratch}/cgroups || mount -t cgroup2 cgroup2 {scratch}/cgroups
             cd {self._root.parent}
             mkdir changes work
-            mount -t overlay overlay -o lowerdir={":".join(map(str, layers))},upperdir=changes,workdir=work root
+            mount -t overlay overlay -o lowerdir={lower},upperdir=changes,workdir=work root
         """)
         self.write("/etc/hostname", f"{self.name}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n")
