@@ -70,8 +70,9 @@ class HaSocket:
         batch: list[bytes] = []
         while len(batch) < BATCH_DATAGRAMS_MAX:
             try:
+                # O_NONBLOCK is shared with the supervisor, which may clear it.
                 data, ancillary, _, source = self._socket.recvmsg(
-                    DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_OVERFLOW.size)
+                    DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_OVERFLOW.size), socket.MSG_DONTWAIT
                 )
             except BlockingIOError:
                 break
@@ -94,7 +95,7 @@ class HaSocket:
         self._was_refused()
         try:
             for data in datagrams:
-                self._socket.send(data)
+                self._socket.send(data, socket.MSG_DONTWAIT)
         except ConnectionRefusedError:
             self.refused_count += 1
             return False

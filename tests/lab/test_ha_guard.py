@@ -49,6 +49,7 @@ def test_local_user_can_neither_read_nor_inject_keys(name: str, tmp_path: Path) 
         # The product works within its unit, with charon as its own user, and other programs are unaffected.
         "client-known": "True",
         "status": "0",
+        "socket-stays-non-blocking": "True",
         "daemon-doubts-guard": "False",
         "service-address": "True",
         "address-failed": "False",

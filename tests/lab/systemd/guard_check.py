@@ -4,6 +4,7 @@ Runs as a service under the shipped units (see boot.sh), and writes one `name va
 """
 
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -186,6 +187,8 @@ def running():
     # What the package does on an upgrade.
     sh(f"systemctl restart {GUARD} && systemctl restart gossipsa-hold")
     attempt("guard-restarted")
+    flags = Path(f"/proc/{state('gossipsa', 'MainPID')}/fdinfo/3").read_text().split()[3]
+    find("socket-stays-non-blocking", bool(int(flags, 8) & os.O_NONBLOCK))
 
 
 def without_guard():
