@@ -52,7 +52,9 @@ def commands(page: str) -> Iterator[tuple[str, str]]:
 
 def follow(hosts: Hosts, page: str) -> None:
     """Does what a page says."""
-    for host, command in commands(page):
+    for host, shown in commands(page):
+        # This mesh later follows the upgrade page, so it must begin by admitting the first release.
+        command = shown.replace(" --current-protocol-only", "")
         deadline_s = time.monotonic() + _PATIENCE_S
         while (done := hosts.type(host, command)).returncode != 0 and command != FINDS_FAULTS:
             said = f"{page}: {host}: {command}\n{done.stdout}\n{done.stderr}"
