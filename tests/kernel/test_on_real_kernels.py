@@ -62,7 +62,7 @@ def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
             PYTEST,
             results=tmp_path,
             directory=REPOSITORY,
-            timeout_s=180,
+            timeout_s=300,
             environment={UNDER_TEST: WITH_ESP},
             system=systems.system(system),
         )

@@ -45,7 +45,7 @@ async def guard_pool(kernel: XfrmKernel, source: IPv4Address = FORWARDED_SOURCE)
 async def test_only_guarded_pairs_lose_the_default_route(real_policy_rig: XfrmRig) -> None:
     await guard_pool(real_policy_rig.kernel)
     assert not forwards(INNER)
-    assert forwards(IPv4Address("198.51.100.1"))
+    assert forwards(IPv4Address("203.0.113.1"))
     await guard_pool(real_policy_rig.kernel, FORWARDED_SOURCE + 1)
     assert forwards(INNER)
 
@@ -124,7 +124,7 @@ async def test_departed_client_is_reached_by_a_learnt_route_on_the_same_interfac
 
 async def test_configured_route_towards_a_departed_client_is_blocked(real_policy_rig: XfrmRig) -> None:
     with having("route", f"{POOL} via {CLIENT}"):
-        await real_policy_rig.kernel.guard_departed([ClientRoute(INNER, IPv4Address("198.51.100.1"))])
+        await real_policy_rig.kernel.guard_departed([ClientRoute(INNER, IPv4Address("203.0.113.1"))])
         assert not forwards(INNER)
 
 

@@ -23,6 +23,11 @@ def bench_200(results: Path) -> dict[str, Any]:
     return _connect_and_move(results, clients=200)
 
 
+def bench_200_no_routes(results: Path) -> dict[str, Any]:
+    """The same with `install_routes = no` on the gateways."""
+    return _connect_and_move(results, clients=200, installs_routes=False)
+
+
 def bench_200_eap(results: Path) -> dict[str, Any]:
     """The same with a certificate at the gateway, and EAP-MSCHAPv2."""
     return _connect_and_move(results, clients=200, authentication=Authentication.EAP_MSCHAPV2)
@@ -34,9 +39,13 @@ def bench_1000(results: Path) -> dict[str, Any]:
 
 
 def _connect_and_move(
-    results: Path, *, clients: int, authentication: Authentication = Authentication.SHARED_KEY
+    results: Path,
+    *,
+    clients: int,
+    authentication: Authentication = Authentication.SHARED_KEY,
+    installs_routes: bool = True,
 ) -> dict[str, Any]:
-    kind = ClientKind(authentication=authentication)
+    kind = ClientKind(authentication=authentication, installs_routes=installs_routes)
     with Laboratory(results, clients=clients, bystanders=1, kind=kind) as lab:
         lab.start_gateways()
         lab.start_gossipsa()
