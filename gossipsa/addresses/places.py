@@ -10,7 +10,7 @@ from gossipsa.addresses.part import Part, Shared
 from gossipsa.addresses.paths import Paths
 from gossipsa.addresses.states import OURS, State
 from gossipsa.addresses.turns import Turns
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
 """So long a claim counts of a gateway that has yet to be seen alive."""
@@ -98,3 +98,7 @@ class AddressPlaces(Part):
     def moves_with_clients(self, address: IpAddress) -> bool:
         """True if it is here, and others can take it: its clients need not be moved one by one."""
         return self.is_here(address) and bool(self._takers.order(address))
+
+    def first_standby(self, address: IpAddress) -> GatewayName | None:
+        """The gateway that would get a service address if this one died; None if it would not move."""
+        return next(iter(self._takers.order(address)), None) if self.is_here(address) else None

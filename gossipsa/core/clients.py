@@ -150,7 +150,11 @@ class Clients:
         self._open_doors = OpenDoors(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )
-        self.protection = Protection(addresses=told_addresses, doors=self._open_doors)
+        self.protection = Protection(
+            addresses=told_addresses,
+            doors=self._open_doors,
+            first_standby=self.service_addresses.places.first_standby,
+        )
         self._announcer = Announcer(shared)
         standing_by = StandingBy()
         self._coordinator = Coordinator(

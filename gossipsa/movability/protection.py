@@ -6,9 +6,11 @@ NAT may let the redirect in after all.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.calls.told_addresses import ToldAddresses
 from gossipsa.doors.open_doors import OpenDoors
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayName, Holder, IpAddress
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.replication.messages import Verdict
 from gossipsa.replication.obstacles import Obstacle
@@ -24,11 +26,21 @@ _BEHIND_NAT = Obstacle.BEHIND_NAT.because(
 class Protection:
     """Judges clients by what only this gateway knows.
 
+    Args:
+        first_standby: the gateway that would get a service address if this one died.
+
     Attributes:
         ike_daemon_obstacle: why no client of our IKE daemon can fail over; empty if they can.
     """
 
-    def __init__(self, *, addresses: ToldAddresses, doors: OpenDoors) -> None:
+    def __init__(
+        self,
+        *,
+        addresses: ToldAddresses,
+        doors: OpenDoors,
+        first_standby: Callable[[IpAddress], GatewayName | None],
+    ) -> None:
+        self._first_standby = first_standby
         self._addresses = addresses
         self._doors = doors
         self.ike_daemon_obstacle = ""
@@ -49,6 +61,13 @@ class Protection:
             return Obstacle.UNKNOWN_ADDRESS.because(
                 f"the client is connected to {address}, which gossipsa neither probes nor moves; make it a "
                 "service address if it floats (keepalived), or else name it in `[ike] addresses`"
+            )
+        standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
+        able = [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
+        if standby is not None and able and standby not in able:
+            return Obstacle.BEHIND_NAT.because(
+                f"only {standby}, which would get {address}, can reach the client through its NAT, but it "
+                "has no usable copy; `gossipsa explain` shows why"
             )
         return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from heapq import heappop, heappush
 from ipaddress import IPv4Address
 from random import Random
@@ -20,7 +20,7 @@ from gossipsa.core.inputs import (
     Started,
     TimerDue,
 )
-from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.settings import AddressSettings, GatewaySettings
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
 from gossipsa.swim.settings import SwimSettings
 from gossipsa.wire.keyring import Keyring
@@ -59,9 +59,17 @@ class LinkedCores:
 
     Args:
         cost_ns: taken for what every input costs, in place of the CPU time; may be set anew.
+        addresses: the service address settings of those gateways that have any.
     """
 
-    def __init__(self, names: tuple[str, ...], *, cost_ns: int | None = None) -> None:
+    def __init__(
+        self,
+        names: tuple[str, ...],
+        *,
+        cost_ns: int | None = None,
+        addresses: Mapping[str, AddressSettings] | None = None,
+    ) -> None:
+        self._addresses = addresses or {}
         self.cost_ns = cost_ns
         self.frame_delay_ns = 0
         """How long frames wait in streams and queues; may be raised."""
@@ -153,6 +161,7 @@ class LinkedCores:
                 mesh_endpoint=own,
                 seeds=tuple(self._endpoints.values()),
                 swim=SwimSettings(),
+                addresses=self._addresses.get(name, AddressSettings()),
             ),
             keyring=Keyring(
                 keys=keys_of(name),
