@@ -1,4 +1,4 @@
-"""The FRR example for service addresses, with a real peer."""
+"""The FRR example for service addresses, with a real peer. It is written for FRR 8 of Debian 12."""
 
 import json
 import sys
@@ -12,7 +12,7 @@ from tests.lab.scenario_job import REPOSITORY, compile_sources
 
 @pytest.mark.lab
 @pytest.mark.long
-@pytest.mark.parametrize("name", systems.chosen())
+@pytest.mark.parametrize("name", [name for name in systems.chosen() if name == "debian12"])
 def test_the_router_follows_the_address(name, tmp_path):
     system = systems.system(name)
     kernel.prepare(system)
@@ -30,11 +30,9 @@ def test_the_router_follows_the_address(name, tmp_path):
         needs_own_kernel=True,
     )
     assert done.exit_status == 0, done.console
-    # FRR 10 of Debian 13 does not pass the metric on; the example and the limits say so.
-    first, later = ("9999999", "9999997") if name == "debian12" else ("0", "0")
     announced = {"routes": "198.51.100.1/32", "next_hop": "192.0.2.10"}
     assert json.loads(result.read_text()) == [
-        {**announced, "med": first},
+        {**announced, "med": "9999999"},
         {"routes": ""},
-        {**announced, "med": later},
+        {**announced, "med": "9999997"},
     ]

@@ -49,8 +49,7 @@ def main(image: str, result: str) -> None:
     gateway = Gateway(
         Node("gateway", [Port("eth0", "192.0.2.10/24", _LINK)]), layers=[Path(image)], scratch=scratch
     )
-    is_frr_10 = gateway.path("/usr/lib/frr/mgmtd").exists()
-    gateway.write("/etc/frr/frr.conf", _EXAMPLE.read_text().replace("! FRR 10: ", "" if is_frr_10 else "! "))
+    gateway.write("/etc/frr/frr.conf", _EXAMPLE.read_text())
     gateway.write(
         "/etc/frr/daemons", gateway.path("/etc/frr/daemons").read_text().replace("bgpd=no", "bgpd=yes")
     )
