@@ -128,6 +128,10 @@ class Fitness(Part):
         if now_ns >= self._retry_ns:
             self._retry_ns = now_ns + _RETRY_NS
             self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
+            # Without an IKE daemon nothing else removes the entries of copies that were dropped.
+            for client in [client for client in self._arrived if client not in self._store]:
+                del self._arrived[client]
+                self._unchecked.remove(client)
         if self._can_look():
             self._look()
         for client in self._unchecked.take_due(now_ns=now_ns):

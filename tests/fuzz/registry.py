@@ -8,6 +8,7 @@ from tests.fuzz import (
     client_targets,
     daemon_targets,
     enrolment_targets,
+    guard_targets,
     ike_targets,
     mesh_targets,
     setup_targets,
@@ -27,6 +28,7 @@ def all_targets() -> dict[str, Target]:
         daemon_targets,
         enrolment_targets,
         setup_targets,
+        guard_targets,
         client_targets,
         ticket_targets,
     ):

@@ -28,6 +28,10 @@ BOUNDS = {
     "Conversation.queue": sessions._QUEUE_MESSAGES_MAX,
     "Conversation.sessions": sessions._CONFIRMED_SESSIONS_MAX + 4 * sessions._UNCONFIRMED_SESSIONS_MAX,
     "Fitness.to_look_at": PARTS_MAX,
+    "Fitness.arrived": PARTS_MAX,
+    "UncheckedCopies.arrived": PARTS_MAX,
+    "UncheckedCopies.waiting": PARTS_MAX,
+    "UncheckedCopies.overdue": PARTS_MAX,
     "RecordStore.records": PARTS_MAX,
     "RecordStore.of_owner[]": PARTS_MAX,
     "ClientIndex.clients": PARTS_MAX,
@@ -58,9 +62,8 @@ of memory (`ClientRecord.parts`). Owned clients are the IKE daemon's, and bounde
 def check_bounds(rig: Rig) -> None:
     """Every container of the core is within its bound."""
     found = containers_of(rig.core)
-    assert {path: length for path, length in found.items() if length > BOUNDS.get(path, GENERAL)} == {}, (
-        "longer than their bounds"
-    )
+    too_long = {path: length for path, length in found.items() if length > BOUNDS.get(path, GENERAL)}
+    assert too_long == {}, f"longer than their bounds: {too_long}"
 
 
 def named_in_the_table_and_found_nowhere(rig: Rig) -> set[str]:

@@ -2,7 +2,7 @@
 
 Each has a name, /etc, /run, /var/lib and /srv of its own. All share one loopback interface that leads
 nowhere else, so that each is told which address is its own. What is real: every gossipsa command, the
-daemons, and what they say to each other. What stands in: systemd, apt and ssh; and the daemons have
+daemons, and what they say to each other. What stands in: systemd, apt, ssh and swanctl; and the daemons have
 the in-memory kernel.
 """
 
@@ -68,7 +68,7 @@ class Hosts:
         self._programs.mkdir()
         names = {"python": sys.executable, "hosts": self._directory}
         programs = {"systemctl": _SYSTEMCTL, "scp": _SCP, "gossipsa": _GOSSIPSA}
-        programs["apt"] = "#!/bin/sh\n"
+        programs |= dict.fromkeys(("apt", "swanctl"), "#!/bin/sh\n")
         for name, text in programs.items():
             (self._programs / name).write_text(text.format(**names))
             (self._programs / name).chmod(0o755)

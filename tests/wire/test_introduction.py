@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.codec import encode
+from gossipsa.wire.handshake import WIRE_VERSION
 from gossipsa.wire.identity import IDENTITY_BYTES_MAX
 from gossipsa.wire.introduction import (
     ANSWER,
@@ -79,7 +80,8 @@ def test_answers_are_no_longer_than_what_they_answer() -> None:
 
 @given(hello=st.binary(max_size=200))
 def test_notice_repeats_the_ephemeral_key_of_a_hello_and_of_nothing_else(hello: bytes) -> None:
-    if len(hello) == HELLO_BYTES:
+    # A hello of another version may have any length that holds the key.
+    if len(hello) == HELLO_BYTES or (len(hello) > 42 and hello[0] != WIRE_VERSION):
         assert ephemeral_of_notice(stranger_notice(hello)) == hello[10:42]
     else:
         with pytest.raises(IntroductionError):
