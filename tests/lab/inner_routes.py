@@ -24,7 +24,7 @@ Network = IPv4Network | IPv6Network
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
 _RTMGRP_ROUTES = 0x40 | 0x400
 """Of IPv4 and of IPv6."""
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY, _RTA_PREFSRC = 1, 4, 5, 6, 7
 _NLMSG = struct.Struct("=IHHII")
 # linux/rtnetlink.h, struct rtmsg: family, destination and source bits, tos, table, protocol, scope, type,
 # flags.
@@ -62,6 +62,8 @@ class InnerRoutes:
             for gateway in gateways
         }
         self._announced: dict[Network, topology.Gateway] = {}
+        self._metrics: dict[tuple[str, Network], set[bytes]] = {}
+        """A gateway announces a network while it has a route to it with any metric."""
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._follow, daemon=True)
@@ -70,6 +72,7 @@ class InnerRoutes:
     def lose(self, name: str) -> None:
         """Take back all that a gateway announced, as routers do that lose their neighbour."""
         with self._lock:
+            self._metrics = {key: metrics for key, metrics in self._metrics.items() if key[0] != name}
             for network, gateway in list(self._announced.items()):
                 if gateway.name == name:
                     self._withdraw(network, gateway)
@@ -86,11 +89,15 @@ class InnerRoutes:
             with self._lock:
                 for route_socket in ready:
                     gateway = self._gateway_of[route_socket]
-                    for kind, network in _routes(route_socket.recv(65536)):
+                    for kind, network, metric in _routes(route_socket.recv(65536)):
+                        metrics = self._metrics.setdefault((gateway.name, network), set())
                         if kind == _RTM_NEWROUTE:
+                            metrics.add(metric)
                             self._announce(network, gateway)
                         else:
-                            self._withdraw(network, gateway)
+                            metrics.discard(metric)
+                            if not metrics:
+                                self._withdraw(network, gateway)
 
     def _announce(self, network: Network, gateway: topology.Gateway) -> None:
         self._announced[network] = gateway
@@ -146,24 +153,22 @@ def _attribute(kind: int, data: bytes) -> bytes:
     return struct.pack("=HH", 4 + len(data), kind) + data
 
 
-def _routes(events: bytes) -> Iterator[tuple[int, Network]]:
-    """Yield gossipsa's routes of a batch of netlink messages: RTM_NEWROUTE or RTM_DELROUTE, and where to."""
+def _routes(events: bytes) -> Iterator[tuple[int, Network, bytes]]:
+    """Yield message type, destination and metric of gossipsa's routes in a batch of netlink messages."""
     at = 0
     while at + _NLMSG.size <= len(events):
         length, kind, _, _, _ = _NLMSG.unpack_from(events, at)
         if kind in (_RTM_NEWROUTE, _RTM_DELROUTE):
             _, bits, _, _, _, protocol, _, _, _ = _RTMSG.unpack_from(events, at + _NLMSG.size)
             if protocol == topology.ROUTE_PROTOCOL:
-                address = _destination(events[at + _NLMSG.size + _RTMSG.size : at + length])
-                yield kind, ip_network((address, bits))
+                found = dict(_attributes(events[at + _NLMSG.size + _RTMSG.size : at + length]))
+                yield kind, ip_network((found[_RTA_DST], bits)), found.get(_RTA_PRIORITY, b"")
         at += (length + 3) & ~3
 
 
-def _destination(attributes: bytes) -> bytes:
+def _attributes(attributes: bytes) -> Iterator[tuple[int, bytes]]:
     at = 0
     while at + 4 <= len(attributes):
         length, kind = struct.unpack_from("=HH", attributes, at)
-        if kind == _RTA_DST:
-            return attributes[at + 4 : at + length]
+        yield kind, attributes[at + 4 : at + length]
         at += (length + 3) & ~3
-    raise ValueError("a route of gossipsa has a destination")

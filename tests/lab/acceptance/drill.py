@@ -21,7 +21,7 @@ from tests.lab.acceptance.cloud import CloudVms
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.deployment import INTERNET, Deployment
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.manual import read_page
+from tests.lab.acceptance.manual import Command, read_page
 from tests.lab.acceptance.network import OUTSIDE, shell
 from tests.lab.acceptance.one_lan import OneLan
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
@@ -119,6 +119,8 @@ class Drill:
         capture = Capture(ACCESS, "uplink", self._results / "clients.pcap")
         self._cut(first, "first cut")
         with self._traffic("reboot", others, interval_s=0.25):
+            # This changes the metric of the moved clients' routes. Routers must not lose them.
+            self._operator.follow([Command(max(others, key=_kernel_sas).name, "systemctl restart gossipsa")])
             self._boot([first])
             self._add_client(self._deployment.newcomers[0])
         self._try_ha_port("reboot", first)
