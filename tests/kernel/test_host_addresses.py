@@ -75,7 +75,7 @@ async def test_nobody_else_waits_for_a_late_answer(monkeypatch: pytest.MonkeyPat
     found, late_s = (HostAddress(1, MESH),), 0.5
     answers = iter([KernelError("addresses of the host: timed out", errno=errno.ETIMEDOUT), found])
 
-    def read() -> tuple[HostAddress, ...]:
+    def read(*, every: bool) -> tuple[HostAddress, ...]:
         time.sleep(late_s)
         answer = next(answers)
         if isinstance(answer, KernelError):
