@@ -15,6 +15,7 @@ import errno
 import socket
 import zlib
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 
 import trio
 
@@ -128,6 +129,15 @@ class GuardTables:
             await self._execute(
                 _encode_rules(obsolete, present=False), "cannot delete a routing rule", done=_ABSENT
             )
+
+    async def create_device(self) -> None:
+        """Create the device ahead of need. A failure is reported when a guard is added.
+
+        charon sends every client a MOBIKE address list update when an interface comes up. That must not
+        happen in the middle of a takeover.
+        """
+        with suppress(KernelError):
+            await self._prepare_device()
 
     async def _prepare_device(self) -> int:
         for kind in _DEVICE_KINDS:

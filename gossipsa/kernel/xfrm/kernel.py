@@ -303,6 +303,7 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                     ike_messages=ike_messages,
                     counters=counters,
                 )
+                await GuardTables(route).create_device()
                 await kernel.departure_routes.adopt()
                 nursery.start_soon(kernel.departure_routes.run)
                 yield kernel
