@@ -18,6 +18,9 @@ pytest.register_assert_rewrite("tests.lab.takeover_tests")
 
 LAB_ENVIRONMENT_NAME = "GOSSIPSA_LAB"
 
+_ON_EVERY_SYSTEM = "test_takeover.py"
+"""To save time, `.ci/run` runs other scenarios only on the machine's own system. `make lab` runs all."""
+
 Findings = dict[str, Any]
 RunScenario = Callable[..., Findings]
 
@@ -35,6 +38,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             system = getattr(item, "callspec", None) and item.callspec.params.get("run_scenario")
             if not item.get_closest_marker("xdist_group"):
                 item.add_marker(pytest.mark.xdist_group(f"{item.path.name}-{system}"))
+            if system and system != systems.own().name and item.path.name != _ON_EVERY_SYSTEM:
+                item.add_marker(pytest.mark.long)
             if not asked_for:
                 item.add_marker(skip)
 
