@@ -117,8 +117,11 @@ def kernel_view(gateway: str) -> dict[str, Any]:
         sas.append([*re.findall(r"hard (\S+)", block), counts])
         spis += re.findall(r"spi (0x[0-9a-f]+)", block)[:1]
     policies = re.sub(r" spi 0x[0-9a-f]+", "", run(gateway, ["ip", "xfrm", "policy"])).replace("\n\t", " ")
+    routes = run(gateway, ["ip", "route", "list", "table", "all"]).splitlines()
+    # The kernel gives the idle guard device link-local routes, as it does every interface. Guards do show.
+    of_device = re.compile(r"(fe80|ff00)::\S* dev gossipsa-guard .*proto kernel")
     return {
-        "routes": sorted(run(gateway, ["ip", "route", "list", "table", "all"]).splitlines()),
+        "routes": sorted(route for route in routes if not of_device.search(route)),
         "policies": sorted(
             " ".join(each.split()) for each in policies.splitlines() if " socket " not in each
         ),

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab import topology
+from tests.lab.client_kind import ClientKind
 from tests.lab.gateway_kinds import (
     configure,
     connected,
@@ -39,7 +40,8 @@ _MOVE_TIMEOUT_S = 30.0
 
 def route_based(results: Path) -> dict[str, Any]:
     """Gossipsa comes, is killed and comes again beside clients; then their gateway's power is cut."""
-    with Laboratory(results, clients=0, bystanders=0) as lab:
+    # A VTI requires install_routes = no: charon's own routes would lead past it, with or without gossipsa.
+    with Laboratory(results, clients=0, bystanders=0, kind=ClientKind(installs_routes=False)) as lab:
         _configure(lab)
         lab.start_gateways()
         lab.client_host.wait_ready()
