@@ -108,7 +108,7 @@ def route_based(results: Path) -> dict[str, Any]:
             "missing_interface_told": [
                 report.detail
                 for report in lab.nodes[_LACKS_INTERFACE].reports()
-                if report.event == "check-failed" and f"if_id {_INTERFACE_ID}:" in report.detail
+                if report.event == "check-failed" and f"has the if_id {_INTERFACE_ID}," in report.detail
             ],
         }
 
