@@ -26,7 +26,7 @@ def _user(name: str, *, has_mobike: bool = True) -> User:
 
 
 class OneLan(Deployment):
-    page = "one-lan"
+    page = "deployments/one-lan"
     ike_daemon = CHARON_SYSTEMD
     gateways = (_gateway("alpha", 10), _gateway("beta", 20))
     users = (_user("laptop"), _user("phone"), _user("tablet", has_mobike=False))

@@ -50,7 +50,7 @@ def _user(name: str, site: str = "amsterdam", *, network: str = "") -> User:
 
 
 class SitesWithBird(Deployment):
-    page = "with-bgp"
+    page = "deployments/bgp"
     alternative = "With FRR"
     routing_unit = "bird"
     ike_daemon = CHARON_SYSTEMD
