@@ -1,4 +1,4 @@
-"""Texts of others, such as names and identities, on a terminal or in a log: never more than text."""
+"""Text for people: escaping of untrusted names for terminals and logs, and plurals."""
 
 from __future__ import annotations
 
@@ -49,3 +49,25 @@ def _json_escape(character: str) -> str:
 def encodable(text: str) -> str:
     """The text with surrogates escaped. Paths and VICI strings that are not UTF-8 contain them."""
     return text if text.isascii() else text.encode(errors="backslashreplace").decode()
+
+
+def plural(count: float, singular: str, many: str | None = None) -> str:
+    """A count with the matching form of a noun or phrase: "1 client", "2 clients".
+
+    `many` is the form for every count but 1. Give it for irregular nouns and for phrases with a verb:
+    `plural(n, "client is", "clients are")`.
+    """
+    return f"{count} {form_for(count, singular, many)}"
+
+
+def form_for(count: float, singular: str, many: str | None = None) -> str:
+    """The form of a word that matches a count, without the count: `form_for(n, "it", "them")`."""
+    if count == 1:
+        return singular
+    if many is not None:
+        return many
+    if singular.endswith(("s", "x", "ch", "sh")):
+        return singular + "es"
+    if singular.endswith("y") and not singular.endswith(("ay", "ey", "oy", "uy")):
+        return singular[:-1] + "ies"
+    return singular + "s"
