@@ -1,1 +1,4 @@
 """gossipsa: distributed failover for IPsec gateways."""
+
+__version__ = "0.3.0"
+"""The only definition of the version. The wheel and the Debian packages read it from here."""

@@ -16,11 +16,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import tomllib
 from pathlib import Path
 from typing import NamedTuple
 
 from manual_pages import completions, manual_pages
+
+from gossipsa import __version__
 
 REPOSITORY = Path(__file__).resolve().parents[1]
 SKELETON = Path(__file__).with_name("debian")
@@ -56,9 +57,7 @@ def main() -> None:
 def build(name: str, out: Path) -> tuple[Path, ...]:
     """Make the packages for a release of Debian, and return where they are."""
     system = SYSTEMS[name]
-    version = (
-        f"{tomllib.loads((REPOSITORY / 'pyproject.toml').read_text())['project']['version']}~{system.suffix}"
-    )
+    version = f"{__version__}~{system.suffix}"
     machine = platform.machine()
     architecture = _ARCHITECTURES[machine]
     with tempfile.TemporaryDirectory() as directory:

@@ -10,6 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa import __version__
+from gossipsa.cli import main
+
 REPOSITORY = Path(__file__).parents[1]
 
 
@@ -49,7 +52,25 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
 
 def test_wheel_has_every_example_file_that_the_manual_links_to(wheel: Path) -> None:
     shipped = {name.partition("/share/doc/gossipsa/")[2] for name in zipfile.ZipFile(wheel).namelist()}
-    manual = "".join(page.read_text() for page in (REPOSITORY / "README.md", *REPOSITORY.glob("docs/*.md")))
-    linked = set(re.findall(r"\]\((?:\.\./)?(examples/[^)#]*\.\w+)", manual))
+    manual = "".join(
+        page.read_text() for page in (REPOSITORY / "README.md", *REPOSITORY.glob("docs/**/*.md"))
+    )
+    linked = set(re.findall(r"\]\((?:\.\./)*(examples/[^)#]*\.\w+)", manual))
     assert "examples/addresses/bird.conf" in linked
     assert linked - shipped == set()
+
+
+def test_wheel_has_the_whole_manual(wheel: Path) -> None:
+    shipped = {name.partition("/share/doc/gossipsa/")[2] for name in zipfile.ZipFile(wheel).namelist()}
+    pages = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("docs/**/*") if file.is_file()}
+    assert {"CHANGELOG.md", *pages} - shipped == set()
+
+
+def test_wheel_command_and_changelog_agree_on_the_version(
+    wheel: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit):
+        main(["--version"])
+    assert capsys.readouterr().out == f"gossipsa {__version__}\n"
+    assert wheel.name.split("-")[1] == __version__
+    assert re.findall(r"^## (\S+)", (REPOSITORY / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__

@@ -1,25 +1,18 @@
-"""Which release of gossipsa this is."""
+"""The version of this program, and of other gateways."""
 
 from __future__ import annotations
 
-import sys
-from functools import cache
-from pathlib import Path
-
-_BEFORE, _AFTER = "gossipsa-", ".dist-info"
-"""Around the version, in the name of the directory that describes an installed wheel."""
+from gossipsa import __version__
 
 
-@cache
 def release() -> str:
-    """As it was installed; "unknown" for a checkout that never was."""
-    for place in sys.path:
-        for installed in Path(place).glob(f"{_BEFORE}*{_AFTER}"):
-            return installed.name.removeprefix(_BEFORE).removesuffix(_AFTER)
-    # Loads more than all of the command line, and a daemon would keep its 2 MB.
-    from importlib.metadata import PackageNotFoundError, version  # noqa: PLC0415
+    """The version of the running code, which may be older than the installed package."""
+    return __version__
 
-    try:
-        return version("gossipsa")
-    except PackageNotFoundError:
-        return "unknown"
+
+def actual_release(reported: str) -> str:
+    """The release of a daemon that reports this version.
+
+    Release 0.2.0 reports itself as 0.1.0. Release 0.1.0 reports no version, so the two cannot be confused.
+    """
+    return "0.2.0" if reported == "0.1.0" else reported
