@@ -7,12 +7,14 @@ into another mesh; so both sides show the authority's key, for operators to comp
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Annotated
 
 from msgspec import Meta
 
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
+from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value
 from gossipsa.wire.identity import (
     IDENTITY_BYTES_MAX,
@@ -48,6 +50,8 @@ class JoinToken(Value, frozen=True):
     trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
     seeds: Annotated[tuple[Endpoint, ...], Meta(max_length=SEEDS_MAX)]
     """Where other gateways of the mesh are."""
+    seed_names: Annotated[tuple[Annotated[str, Meta(max_length=260)], ...], Meta(max_length=SEEDS_MAX)] = ()
+    """Further seeds, each as `NAME:PORT` with a DNS name. Versions before 0.3.0 ignore them."""
 
 
 class Invitation(Value, frozen=True):
@@ -56,6 +60,12 @@ class Invitation(Value, frozen=True):
     identity: Identity
     trust: TrustList
     seeds: tuple[Endpoint, ...]
+    seed_names: tuple[SeedName, ...] = ()
+
+    @property
+    def all_seeds(self) -> tuple[Endpoint | SeedName, ...]:
+        """The seeds of both kinds, names first."""
+        return (*self.seed_names, *self.seeds)
 
 
 _REQUEST_DECODER: Decoder[GatewayRequest] = Decoder(GatewayRequest)
@@ -84,4 +94,12 @@ def decode_token(data: bytes) -> Invitation:
         identity=decode_identity(token.identity),
         trust=decode_trust_list(token.trust_list),
         seeds=token.seeds,
+        seed_names=tuple(map(_seed_name, token.seed_names)),
     )
+
+
+def _seed_name(text: str) -> SeedName:
+    with suppress(ValueError):
+        if isinstance(seed := parse_seed(text), SeedName):
+            return seed
+    raise EnrolmentError("the token is damaged: one of its seeds is not a valid DNS name")
