@@ -314,7 +314,8 @@ class Clients:
         match event:
             case inputs.ClientChanged(client=client, state=state):
                 is_new = client not in self._replicator
-                self._own_clients.changed(client, state, now_ns=now_ns)
+                home = event.leased_by if self._adoption.is_finding(now_ns=now_ns) else None
+                self._own_clients.changed(client, state, home=home, now_ns=now_ns)
                 if is_new:
                     self._newcomers.connected(client, now_ns=now_ns)
                 if (ours := self._cases.ours(client)) is not None:

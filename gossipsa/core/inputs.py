@@ -37,10 +37,12 @@ class FrameReceived(Input, frozen=True):
 
 
 class ClientChanged(Input, frozen=True):
-    """A client connected, rekeyed, moved, or its message IDs went on: `state` is all of it, anew."""
+    """A client connected, rekeyed, moved or used a message ID. `state` is its complete new state."""
 
     client: ClientId
     state: ClientState
+    leased_by: GatewayName | None = None
+    """The other gateway from whose pool the client has its virtual IP, if the driver knows one."""
 
 
 class ClientDeleted(Input, frozen=True):

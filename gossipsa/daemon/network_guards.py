@@ -27,7 +27,7 @@ from gossipsa.guards.home_networks import HomeNetworks
 from gossipsa.identifiers import ClientId, GatewayName, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.kernel.backend import Kernel
-from gossipsa.kernel.prefix import Prefix, prefix_of
+from gossipsa.kernel.prefix import Prefix, host_prefix, prefix_of
 from gossipsa.key_files import replace_file
 from gossipsa.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
 
@@ -143,6 +143,15 @@ class NetworkGuards:
         """Tell whether a client's networks belong to this gateway."""
         return any(map(self._own.covers, client_networks(state)))
 
+    def lessor_of(self, state: ClientState) -> GatewayName | None:
+        """Return the other gateway from whose pool a client has its virtual IP, if one is known."""
+        for address in map(host_prefix, state.ike_sa.virtual_addresses):
+            if not self._own.publishes(address):
+                for name, home in self._homes.items():
+                    if home.is_guarded and name not in (self._name, _UNKNOWN_HOME) and home.covers(address):
+                        return name
+        return None
+
     async def guard_arriving(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Guard the networks of clients that move here. A client with a reason must not be installed."""
         refused: Reasons = {}
@@ -161,7 +170,7 @@ class NetworkGuards:
         for client, of_client in needs.items():
             for name, width in of_client:
                 if width in failures[name]:
-                    refused[client] = f"its traffic could leave unencrypted: {failures[name][width]}"
+                    refused[client] = f"the client's traffic could leave unencrypted: {failures[name][width]}"
         return refused
 
     async def guard_own(self) -> None:
@@ -297,7 +306,9 @@ def _read_boot_id(file: Path) -> str:
     try:
         return file.read_text().strip()
     except OSError as error:
-        logger.warning("%s: %s; a reboot of this host will not be recognised", file, error.strerror)
+        logger.warning(
+            "cannot read %s: %s; gossipsa will not detect a reboot of this host", file, error.strerror
+        )
         return ""
 
 
@@ -307,5 +318,7 @@ def _load(file: Path) -> tuple[dict[GatewayName, HomeNetworks], str]:
     except FileNotFoundError:
         return {}, ""
     except (OSError, ValueError) as error:
-        logger.warning("%s: cannot be used: %s; client networks are learnt again from the mesh", file, error)
+        logger.warning(
+            "%s: cannot be used: %s; the client networks will be learned again from the mesh", file, error
+        )
         return {}, ""

@@ -335,8 +335,13 @@ class Service:
         async for events in batches(self._ike.events()):
             for event in events:
                 self._follow(event)
-            for gathered in gather(events):
+            for gathered in gather([self._with_lessor(event) for event in events]):
                 await inputs.send(gathered)
+
+    def _with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
+        if isinstance(event, ClientChanged) and (lessor := self._guards.lessor_of(event.state)):
+            return ClientChanged(event.client, event.state, lessor)
+        return event
 
     def _follow(self, event: IkeDaemonEvent) -> None:
         match event:

@@ -37,6 +37,11 @@ class HomeNetworks:
         wider = (widen(network, length) for length in self._lengths if length <= network.length)
         return any(each in self.seen or each in (self.published or ()) for each in wider)
 
+    def publishes(self, network: Prefix) -> bool:
+        """Tell whether a network lies within the published ones."""
+        wider = (widen(network, length) for length in self._lengths if length <= network.length)
+        return any(each in (self.published or ()) for each in wider)
+
     def add(self, networks: Iterable[Prefix]) -> bool:
         """Add a client's networks. Returns True if any of them was new."""
         before = self.version

@@ -200,7 +200,7 @@ class Replicator:
             if owned is not None:
                 self._place_one(owned, set(owned.copies))
 
-    def create(self, client: ClientId, state: ClientState) -> OwnedRecord:
+    def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> OwnedRecord:
         """A client that connected to our own IKE daemon: epoch 1, all lanes ours."""
         record = ClientRecord(
             client=client,
@@ -210,11 +210,19 @@ class Replicator:
             state=state,
             keys=(),
             replicas=self.replicas_of(client),
-            home=self._me.gateway,
+            home=home or self._me.gateway,
             # Nobody asks a client anything before it is told of.
             found_ike_sa=state.ike_sa.spis if state.ike_sa.message_id_initiator else None,
         )
         return self.own(self._with_keys(record, state, self._me))
+
+    def restore_home(self, client: ClientId, home: GatewayName) -> None:
+        """Name the home gateway of a client whose record was created before its virtual IP was known."""
+        owned = self._owned.get(client)
+        if owned is not None and owned.record.home == self._me.gateway != home:
+            self._bump(owned, msgspec.structs.replace(owned.record, home=home))
+            self._away[client] = None
+            self._away_news.append((client, True))
 
     def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> OwnedRecord:
         """Starts to own a record as it stands: `owner` and `epoch` are ours already."""

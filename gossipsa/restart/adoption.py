@@ -127,6 +127,10 @@ class Adoption(Part):
         """True while there are clients that came back and are neither ours nor released yet."""
         return bool(self._recalled)
 
+    def is_finding(self, *, now_ns: int) -> bool:
+        """True while the IKE daemon may still report clients that it served before this instance started."""
+        return not self._has_heard or now_ns < self._finding_until_ns
+
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """The time for answers begins; with nobody to ask it ends at once."""
         self._recall = Recall(me=self._me.gateway, now_ns=now_ns)

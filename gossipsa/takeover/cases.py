@@ -200,9 +200,9 @@ class Cases:
 
     # Beginnings and ends
 
-    def create(self, client: ClientId, state: ClientState) -> Case:
+    def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> Case:
         """A client has connected to our own IKE daemon."""
-        return self._note_owned(self._replicator.create(client, state))
+        return self._note_owned(self._replicator.create(client, state, home=home))
 
     def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> Case:
         """See `Replicator.own`. A new epoch of ours takes along all that is known of the client."""

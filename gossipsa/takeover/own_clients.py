@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.record import ClientRecord
 from gossipsa.takeover.case import Case, Rival
@@ -44,15 +44,25 @@ class OwnClients(Part):
         self.has_seen_ike_daemon = False
         """True if one has been up since our own start: another one lacks its clients."""
 
-    def changed(self, client: ClientId, state: ClientState, *, now_ns: int) -> None:
-        """The IKE daemon tells of a client: all of its state."""
+    def changed(
+        self, client: ClientId, state: ClientState, *, home: GatewayName | None = None, now_ns: int
+    ) -> None:
+        """Create or update a client's record from the complete state that the IKE daemon reports.
+
+        Args:
+            home: the gateway that the client first connected to, if it failed over to an earlier instance
+                of this gateway. Its record is lost if no replica was up during the restart. Without the
+                home, that gateway would lease the client's virtual IP again, and there would be no failback.
+        """
         case = self._cases.ours(client)
         if case is None:
             if client in self._store or self._cases.is_leaving(client):
                 # Put into our IKE daemon by a takeover that the client has not answered, or not yet gone.
                 return
-            self._connected(client, state, now_ns)
+            self._connected(client, state, home, now_ns)
             return
+        if home is not None:
+            self._replicator.restore_home(client, home)
         before = case.record
         is_found = case.installed.found_ns is not None and now_ns - case.installed.found_ns < _FINDING_NS
         if self._replicator.change(client, state, is_found=is_found) is None:
@@ -142,8 +152,8 @@ class OwnClients(Part):
                 CloseWindow(client=update.client, state=case.record.state, counters=update.counters)
             )
 
-    def _connected(self, client: ClientId, state: ClientState, now_ns: int) -> None:
-        case = self._cases.create(client, state)
+    def _connected(self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int) -> None:
+        case = self._cases.create(client, state, home=home)
         if not state.is_bare:
             # Else it may have been there before us, and have said nothing yet.
             self._conflicts.hear(case, now_ns=now_ns)

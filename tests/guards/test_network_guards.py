@@ -170,3 +170,15 @@ async def test_unusable_answers_and_state_are_ignored(tmp_path: Path, sender: st
         assert b.guards.hear(HeardFromGateway(sender=GatewayName(sender), message=message))
         await b.guards.guard_arriving({CLIENT: STATE})
         assert b.guarded == {"a": {str(ip_network((ADDRESS, 24), strict=False))}}
+
+
+async def test_lessor_of_a_moved_client_is_known_after_a_restart_alone(tmp_path: Path) -> None:
+    async with running(tmp_path, "ab") as (a, b):
+        a.note(owner="a")
+        b.note(owner="a")
+        await settle()
+        assert b.guards.lessor_of(STATE) is None
+        await b.guards.guard_arriving({CLIENT: STATE})
+        assert a.guards.lessor_of(STATE) is None
+    async with running(tmp_path, "b") as (b,):
+        assert b.guards.lessor_of(STATE) == "a"
