@@ -41,7 +41,7 @@ FORMAT_FILE = "format"
 """Tells what the directory is, and of which format its lists are; the first release passes it over."""
 DRAINED_FILE = "drained"
 """Empty: that it is there says all, and a full disk may still have room for it."""
-_FORMAT = f"{TextKind.STATE.value}:\nWhat gossipsa learnt. Nothing in it is secret, and nothing is needed.\n"
+_FORMAT = f"{TextKind.STATE.value}:\nState that gossipsa keeps across restarts. It contains no secrets.\n"
 _PINS_MAX = 1_024
 _BYTES_MAX = 64 << 10
 """Of a list: what is longer was not written by us."""
@@ -57,12 +57,12 @@ def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
     try:
         kept = read_trust_list(file)
     except ConfigurationError as error:
-        logger.warning("%s; going by the configured trust list", error)
+        logger.warning("%s; using the configured trust list instead", error)
         return configured
     if configured.accepts(kept):
         return kept
     if kept.version > configured.version:
-        logger.warning("%s: does not follow from the configured trust list; not used", file)
+        logger.warning("%s: ignored, because it is not a valid successor of the configured trust list", file)
     return configured
 
 
@@ -97,7 +97,7 @@ def is_drained(directory: Path) -> bool:
     try:
         return (directory / DRAINED_FILE).exists()
     except OSError as error:
-        logger.warning("%s: cannot be looked for: %s", directory / DRAINED_FILE, error)
+        logger.warning("cannot check whether %s exists: %s", directory / DRAINED_FILE, error)
         return False
 
 
@@ -148,7 +148,7 @@ def _kept_identities(directory: Path) -> tuple[Identity, ...]:
     try:
         return read_identities(file) if file.exists() else ()
     except ConfigurationError as error:
-        logger.warning("%s; going by the configured identity", error)
+        logger.warning("%s; using the configured mesh identity instead", error)
         return ()
 
 
@@ -174,5 +174,5 @@ def _parse_holder(line: str) -> Holder:
     """Raises ValueError."""
     boot, _, name = line.partition(" ")
     if not name or len(boot) != 2 * BOOT_ID_BYTES:
-        raise ValueError(f"{line[:80]!r} is no gateway")
+        raise ValueError(f"{line[:80]!r} is not an instance ID followed by a gateway name")
     return Holder(GatewayName(name), BootId(bytes.fromhex(boot)))

@@ -154,7 +154,7 @@ def test_rotation_in_two_steps(operator: Operator, tmp_path: Path) -> None:
     assert [operator.refusal(identity) for identity in (by_old, by_new)] == [Refusal.UNKNOWN_AUTHORITY, None]
     assert first_list.accepts(operator.trust)
     assert operator.type("revoke", "--name", "b") == EXIT_FAILED
-    assert "does not trust this authority key" in operator.error
+    assert "this authority key is not in the trust list" in operator.error
 
 
 def test_show_prints_what_retire_takes(operator: Operator) -> None:

@@ -86,7 +86,11 @@ class ClientPackets:
         except KernelError as error:
             # The address works all the same: its clients are called once they send an IKE message.
             if not self._is_deaf:
-                logger.warning("clients of service addresses are heard by IKE messages alone: %s", error)
+                logger.warning(
+                    "cannot watch for ESP packets and NAT keepalives, so clients of service addresses are "
+                    "detected only by their IKE messages: %s",
+                    error,
+                )
             self._is_deaf = True
             return
         if raw is None:

@@ -108,7 +108,7 @@ class Command:
                 await process.wait()
                 await process.stderr.aclose()
         if limit.cancelled_caught:
-            return f"took longer than {self._timeout_s:g} s"
+            return f"timed out after {self._timeout_s:g} s"
         if process.returncode == 0:
             return None
         text = said[-_REASON_BYTES_MAX:].decode("utf-8", "replace").strip()
@@ -128,4 +128,4 @@ def _kill_all(process: trio.Process) -> None:
     except ProcessLookupError:
         return
     except PermissionError as error:
-        raise KernelError(f"cannot end process {process.pid}", errno=error.errno or errno.EPERM) from None
+        raise KernelError(f"cannot kill process {process.pid}", errno=error.errno or errno.EPERM) from None

@@ -96,7 +96,7 @@ class HostAddresses:
         (found,) = await self._requests.ask([encode_lookup(address)], decode_next_hop)
         if isinstance(found, Refusal) or found.gateway is not None:
             raise KernelError(
-                f"no interface has {address} in its network: name it in `[addresses] interface`",
+                f"{address} is not in the network of any interface; set `[addresses] interface`",
                 errno=errno.ENETUNREACH,
             )
         return found.interface_index
@@ -144,7 +144,7 @@ class HostAddresses:
         message.encode()
         (refusal,) = await self._requests.execute([message.data])
         if refusal is not None and refusal.errno != errno.EEXIST:
-            raise refusal.to_error(f"cannot make the device {name}")
+            raise refusal.to_error(f"cannot create the device {name}")
 
     async def route(
         self, address: IpAddress, interface: int, *, protocol: int, table: int, metric: int

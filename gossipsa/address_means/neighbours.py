@@ -77,5 +77,5 @@ def announce(address: IpAddress, interface: int) -> None:
             raw.sendmsg([advertisement(address, hardware)], [source], 0, (_ALL_NODES, 0, 0, interface))
     except OSError as error:
         raise KernelError(
-            f"cannot tell neighbours of {address}: {error.strerror}", errno=error.errno or errno.EIO
+            f"cannot announce {address} on the LAN: {error.strerror}", errno=error.errno or errno.EIO
         ) from None

@@ -586,8 +586,8 @@ class ServiceAddresses(Part):
 
 
 _WHY = {
-    Reason.HOME: "it belongs here",
-    Reason.TAKEN: "its gateway died",
-    Reason.PASSED: "it was passed on",
-    Reason.FOUND: "it was here at the start",
+    Reason.HOME: "this gateway is its home",
+    Reason.TAKEN: "its previous gateway failed",
+    Reason.PASSED: "handed over by its previous gateway",
+    Reason.FOUND: "already on this host at startup",
 }

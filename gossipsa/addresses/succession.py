@@ -73,7 +73,11 @@ class Succession(Part):
                 known.liveness.hear_answer(address, now_ns=now_ns)
                 if known.state is State.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
                     # Perhaps a taker that we do not hear was quicker.
-                    self._outbox.report("address-vetoed", gateway=name, detail=f"{address}: it answers")
+                    self._outbox.report(
+                        "address-vetoed",
+                        gateway=name,
+                        detail=f"{address}: the address still answers liveness probes",
+                    )
                     self._fire(known, Event.VETOED, now_ns)
 
     def doubt(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
@@ -228,7 +232,9 @@ class Succession(Part):
             self.stop_waiting_for(known, sender.gateway, now_ns)
         elif answer.verdict is AddressVerdict.HOLDER_ANSWERS:
             self._outbox.report(
-                "address-vetoed", gateway=known.doubted, detail=f"{known.address}: {sender.gateway} hears it"
+                "address-vetoed",
+                gateway=known.doubted,
+                detail=f"{known.address}: {sender.gateway} still reaches the gateway that holds it",
             )
             self._fire(known, Event.VETOED, now_ns)
         else:

@@ -55,7 +55,7 @@ _AHEAD_MAX = 16
 """By so many requests at most a client is looked for above its record."""
 _ASKED_SINCE = 7
 """So many message IDs are tried at once if the record is old."""
-STAYS = "it answers, and stays with its gateway"
+STAYS = "the client answered, but did not switch to the new address"
 _NATT_PORT = 4500
 _IKE_PORT = 500
 

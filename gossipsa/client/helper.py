@@ -181,7 +181,7 @@ class Helper:
                     answers = await trio.socket.getaddrinfo(name, None, type=socket.SOCK_DGRAM)
                 except OSError as error:
                     # What it was before, it is still.
-                    logger.warning("%s cannot be found: %s", name, error)
+                    logger.warning("cannot resolve %s: %s", name, error)
                     wait_s = LOOK_INTERVAL_S
                 else:
                     texts = dict.fromkeys(str(answer[4][0]).partition("%")[0] for answer in answers)
@@ -244,8 +244,8 @@ class Helper:
         if port not in (_IKE_PORT, self._settings.port):
             self._has_named_port = True
             logger.warning(
-                "strongSwan sends from port %d here, so that answers of gateways are not heard: "
-                "set `port = %d` in %s, and start this again",
+                "strongSwan uses local port %d, so the client agent does not receive the gateways' "
+                "answers: set `port = %d` in %s, and restart the agent",
                 port,
                 port,
                 CLIENT_FILE,
@@ -297,7 +297,9 @@ class Helper:
             replace_file(file, msgspec.json.encode(report))
         except OSError as error:
             if self._is_status_kept:
-                logger.warning("%s: cannot be written, so `status` knows nothing: %s", file, error.strerror)
+                logger.warning(
+                    "cannot write %s, so `gossipsa client status` is not updated: %s", file, error.strerror
+                )
             self._is_status_kept = False
         else:
             self._is_status_kept = True

@@ -34,10 +34,7 @@ from gossipsa.kernel.xfrm.uapi import (
 )
 from gossipsa.tickets.datagrams import channel_key
 
-HIDDEN = (
-    "this computer's kernel shows no keys, not even to its administrator (lockdown in confidentiality mode): "
-    "without them there are no tickets"
-)
+HIDDEN = "tickets are unavailable: the kernel hides SA keys even from root (lockdown in confidentiality mode)"
 
 _WHAT = "cannot read the keys of SAs"
 _TIMEOUT_S = 5.0
@@ -87,7 +84,9 @@ class KeyTeller:
             except (OSError, trio.TooSlowError):
                 answer = b""
         if not answer:
-            raise KernelError("the process that reads keys does not answer: start this again", errno=0)
+            raise KernelError(
+                "the process that reads SA keys does not answer; restart the client agent", errno=0
+            )
         kind, told = answer[_QUESTION.size : _QUESTION.size + 1], answer[_QUESTION.size + 1 :]
         if kind == _REFUSED:
             raise KernelError(told.decode(errors="replace"), errno=0)
@@ -118,7 +117,7 @@ def _serve_and_exit(channel: socket.socket) -> NoReturn:
         trio.run(serve_keys, channel)
         status = 0
     except BaseException as error:  # Nothing of the parent's is to run here.
-        logger.warning("no tickets: the process that reads keys ended: %s", error)
+        logger.warning("tickets are unavailable: the process that reads SA keys exited: %s", error)
     finally:
         os._exit(status)
 

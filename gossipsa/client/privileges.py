@@ -33,4 +33,4 @@ def keep_capabilities(*kept: int) -> None:
     # Effective, permitted, inheritable; then the same of numbers from 32 up.
     sets = (ctypes.c_uint32 * 6)(mask, mask, 0)
     if libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 or libc.capset(header, sets) != 0:
-        raise PrivilegesError(f"cannot give up privileges: {os.strerror(ctypes.get_errno())}")
+        raise PrivilegesError(f"cannot drop privileges: {os.strerror(ctypes.get_errno())}")

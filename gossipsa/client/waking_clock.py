@@ -33,7 +33,9 @@ class WakingTimer:
         self._libc = ctypes.CDLL(None, use_errno=True)
         self._descriptor = self._libc.timerfd_create(_CLOCK_BOOTTIME, _TFD_NONBLOCK_CLOEXEC)
         if self._descriptor < 0:
-            raise KernelError(f"no timer: {os.strerror(ctypes.get_errno())}", errno=ctypes.get_errno())
+            raise KernelError(
+                f"cannot create a timer: {os.strerror(ctypes.get_errno())}", errno=ctypes.get_errno()
+            )
 
     def close(self) -> None:
         os.close(self._descriptor)

@@ -12,8 +12,8 @@ from enum import Enum
 class Reason(Enum):
     """Why a gateway is emptied."""
 
-    OPERATOR = "the operator wants it"
-    IKE_DAEMON_MISSING = "the IKE daemon is missing"
+    OPERATOR = "requested by the operator"
+    IKE_DAEMON_MISSING = "the IKE daemon is down"
 
 
 class Emptying:

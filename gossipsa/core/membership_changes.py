@@ -13,6 +13,7 @@ from gossipsa.mesh.mesh_message import Gossip
 from gossipsa.mesh.mesh_port import MeshPort
 from gossipsa.mesh.mesh_view import MeshView
 from gossipsa.mesh.trust_keeper import TrustKeeper
+from gossipsa.plain_text import plural
 from gossipsa.swim import outputs as swim_events
 from gossipsa.swim.outputs import Outputs
 from gossipsa.swim.swim import Swim
@@ -48,7 +49,11 @@ class MembershipChanges:
     def hear(self, sender: Holder, message: Gossip, *, now_ns: int) -> None:
         """Gossip of a gateway, which speaks for its present boot only."""
         if message.packet.boot != sender.boot:
-            self._outbox.report("message-refused", gateway=sender.gateway, detail="boot is a lie")
+            self._outbox.report(
+                "message-refused",
+                gateway=sender.gateway,
+                detail="the message's instance ID is not that of its sender",
+            )
             return
         self.take(self._swim.handle(sender.gateway, message.packet, now_ns=now_ns), now_ns=now_ns)
 
@@ -96,7 +101,9 @@ class MembershipChanges:
                 self._outbox.report("gateway-refuted", gateway=name)
                 self._gateway_alive(name, now_ns)
             case swim_events.MemberSuspected(name=name, witnesses=witnesses):
-                self._outbox.report("gateway-suspected", gateway=name, detail=f"{witnesses} witnesses")
+                self._outbox.report(
+                    "gateway-suspected", gateway=name, detail=f"reported by {plural(witnesses, 'gateway')}"
+                )
                 self._clients.gateway_suspected(name, now_ns=now_ns)
             case swim_events.MemberFailed(name=name):
                 self._outbox.report("gateway-failed", gateway=name)
@@ -116,8 +123,8 @@ class MembershipChanges:
             case swim_events.MetadataChanged(name=name):
                 self._partners.look_at(name)
             case swim_events.MemberHalfDead(name=name, closed=closed):
-                ways = ", ".join(way.value for way in closed)
-                self._outbox.report("gateway-half-dead", gateway=name, detail=f"closed: {ways}")
+                ways = ", ".join(way.text for way in closed)
+                self._outbox.report("gateway-half-dead", gateway=name, detail=f"blocked: {ways}")
                 self._partners.look_at(name)
             case swim_events.MemberWhole(name=name):
                 self._outbox.report("gateway-whole", gateway=name)
@@ -133,13 +140,21 @@ class MembershipChanges:
             case swim_events.MemberSteady(name=name):
                 self._outbox.report("gateway-steady", gateway=name)
             case swim_events.NameClash():
-                self._outbox.report("name-clash", detail="another host speaks under our name")
+                self._outbox.report(
+                    "name-clash",
+                    detail="another host uses this gateway's name and mesh identity; if it is a clone, stop "
+                    "gossipsa there",
+                )
             case swim_events.NameLost():
-                self._outbox.report("name-lost", detail="a newer host keeps our name, we left the mesh")
+                self._outbox.report(
+                    "name-lost",
+                    detail="this gateway left the mesh, because a newer host uses its name; stop gossipsa "
+                    "there, then restart it here",
+                )
             case swim_events.MemberYielded(name=name, boot=boot):
                 self._port.forget_boot(name, boot)
             case swim_events.Stalled(late_ns=late_ns):
-                self._outbox.report("stalled", detail=f"{late_ns / 1e6:.0f} ms late")
+                self._outbox.report("stalled", detail=f"the event loop ran {late_ns / 1e6:.0f} ms late")
                 self._clients.stood_still(late_ns)
 
     def _fall_silent(self, now_ns: int) -> None:

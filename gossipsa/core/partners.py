@@ -9,6 +9,7 @@ from gossipsa.identifiers import GatewayName
 from gossipsa.mesh.contacts import Contacts
 from gossipsa.mesh.mesh_port import MeshPort
 from gossipsa.mesh.mesh_view import MeshView
+from gossipsa.plain_text import plural
 from gossipsa.replication.placement import Placement
 from gossipsa.replication.replicator import Replicator
 from gossipsa.replication.shards import NOWHERE
@@ -98,7 +99,10 @@ class Partners:
             names = sorted({holder.gateway for replicas in shards for holder in replicas})
             self._swim.check_streams(names)
             self._replicas = tuple(names)
-            self._outbox.report("replicas-chosen", detail=f"{moved} shards: {', '.join(names)}")
+            self._outbox.report(
+                "replicas-chosen",
+                detail=f"replicas changed for {plural(moved, 'shard')}; now: {', '.join(names)}",
+            )
 
     def members_changed(self) -> None:
         """Somebody came, went, or moved to another endpoint."""

@@ -68,9 +68,9 @@ class SuccessionPlan:
         for holder in owned.record.replicas:
             because = owned.refusals.get(holder, "")
             if not because and not self._is_there(holder):
-                because = f"{NO_COPY}: the gateway does not answer, or began anew"
+                because = f"{NO_COPY}: the replica does not answer, or has restarted"
             elif not because and holder not in current:
-                because = f"{NO_COPY}: the latest version is on its way"
+                because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
             elif not because and owned.copies[holder].is_unchecked:
                 because = _NOT_CHECKED
             copies.append(CopyStatus(gateway=holder.gateway, usable=not because, because=because))

@@ -118,7 +118,9 @@ class AddressHolder:
                 continue
             for address, effect in self._held.items():
                 if address not in there and address not in self._busy and address not in self._wanted:
-                    logger.warning("somebody took service address %s from this host: it is put back", address)
+                    logger.warning(
+                        "another program removed service address %s from this host; adding it again", address
+                    )
                     self.submit(effect)
 
     async def _work(self, address: IpAddress, nursery: trio.Nursery) -> None:

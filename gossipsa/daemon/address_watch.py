@@ -85,7 +85,9 @@ class AddressWatch:
     async def ask(self, address: str, action: str, to: str) -> None:
         """An operator wants something done about a service address. Raises CallerError."""
         if self._holder is None:
-            raise CallerError("this gateway has no part in service addresses: see `[addresses]`")
+            raise CallerError(
+                "this gateway has no service addresses configured; set `own` or `takes` under `[addresses]`"
+            )
         try:
             request = AddressRequested(
                 address=ip_address(address), action=AddressAction(action), to=GatewayName(to)

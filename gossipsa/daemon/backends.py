@@ -76,7 +76,7 @@ class Backends:
             with trio.fail_after(KERNEL_TIMEOUT_S):
                 sas = await self.kernel.sas()
         except trio.TooSlowError:
-            raise KernelError("the kernel does not answer", errno=errno.ETIMEDOUT) from None
+            raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
         by_id: dict[SaId, KernelSa] = {}
         async for part in in_turns(sas, SAS_AT_ONCE):
             by_id.update({sa.id: sa for sa in part})
@@ -88,7 +88,7 @@ class Backends:
             with trio.fail_after(KERNEL_TIMEOUT_S):
                 return {sa.id: sa for sa in await self.kernel.sas_of(ids)}
         except trio.TooSlowError:
-            raise KernelError("the kernel does not answer", errno=errno.ETIMEDOUT) from None
+            raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
 
     async def for_clients(
         self,
@@ -152,7 +152,7 @@ class Backends:
             with trio.fail_after(IKE_TIMEOUT_S):
                 answers = await call(tuple(items.values()))
         except trio.TooSlowError:
-            answers = (IkeDaemonUnavailableError("the IKE daemon does not answer"),) * len(items)
+            answers = (IkeDaemonUnavailableError("the IKE daemon did not answer in time"),) * len(items)
         except IkeDaemonError as error:
             answers = (error,) * len(items)
         except KernelError as error:
@@ -175,7 +175,7 @@ class Backends:
                 continue
             for pair in pairs:
                 if self._served.user_of(pair, besides=client) is not None:
-                    reasons[client] = f"in-use: another connection here has {pair[0]}"
+                    reasons[client] = f"in-use: another connection on this gateway uses {pair[0]}"
                     break
         return reasons
 
@@ -350,7 +350,7 @@ class Backends:
             with trio.fail_after(KERNEL_TIMEOUT_S):
                 return await call(items)
         except trio.TooSlowError:
-            return (KernelError("the kernel does not answer", errno=errno.ETIMEDOUT),) * len(items)
+            return (KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT),) * len(items)
         except KernelError as error:
             return (error,) * len(items)
 

@@ -164,7 +164,7 @@ class ClientInstaller:
             missing = left
             if missing:
                 await trio.sleep(_SAS_POLL_S)
-        return dict.fromkeys(missing, "the IKE daemon did not install its SAs; its log tells why")
+        return dict.fromkeys(missing, "the IKE daemon did not install the client's SAs; see its log")
 
     async def let_through(self, batch: Sequence[ActivateClient]) -> tuple[Input, ...]:
         """First part of an activation: add routes, unblock those that may be sent something.
@@ -347,7 +347,7 @@ def _fences(effect: InstallClient) -> tuple[list[SetPacketLimit], list[SetNumber
     for outbound, inbound in sa_pairs(effect.state):
         entry = by_spi.get(outbound.spi)
         if entry is None or entry.sent > entry.packet_limit:
-            raise ValueError(f"no sequence numbers for SPI {outbound.spi:08x}")
+            raise ValueError(f"no sequence numbers are available for SPI {outbound.spi:08x}")
         limits.append(lane_limit(outbound, sent=entry.sent, last=entry.packet_limit))
         numbers.append(SetNumbers(id=outbound, sent=entry.sent))
         numbers.append(

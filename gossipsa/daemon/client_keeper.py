@@ -127,7 +127,12 @@ class ClientKeeper:
                     [ImportClient(client=client, state=state) for client, state in states.items()]
                 )
         except (KernelError, IkeDaemonError, trio.TooSlowError) as error:
-            self._report(Report(event="adoption-failed", detail=str(error) or "no answer"))
+            self._report(
+                Report(
+                    event="adoption-failed",
+                    detail=str(error) or "the kernel or the IKE daemon did not answer in time",
+                )
+            )
             return (ClientsAdopted(clients=(), absent=tuple(states), counters=()),)
         clients, here = tuple(states), frozenset(held)
         answers = []
@@ -217,7 +222,7 @@ def _present(states: Mapping[ClientId, ClientState], sas: Sas) -> tuple[dict[Cli
             if (outbound := sas[outbound_id(state, child)]).sent < last_number_of(outbound)
         )
         if state.children and not children:
-            reasons[client] = "the kernel has no SA of it any more that could go on"
+            reasons[client] = "the kernel no longer has a usable SA for the client"
         else:
             present[client] = msgspec.structs.replace(state, children=children)
     return present, reasons

@@ -177,7 +177,10 @@ def _blockable(pairs: tuple[Pair, ...]) -> tuple[Pair, ...]:
     for remote, local in pairs:
         if local is not None and remote.length == local.length == 0:
             raise UnblockableError(
-                Obstacle.SELECTORS.because("its traffic selectors are everything to everything")
+                Obstacle.SELECTORS.because(
+                    "both traffic selectors cover all addresses, so the client's traffic cannot be blocked "
+                    "separately during a takeover; narrow local_ts or remote_ts"
+                )
             )
     return pairs
 

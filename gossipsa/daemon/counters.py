@@ -23,8 +23,9 @@ from gossipsa.kernel.backend import KernelSa, SaId
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
 _REUSE = (
-    "the kernel encrypts several packets under one sequence number, as it does with large packets of virtual "
-    "machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these modules"
+    "the kernel encrypted several packets with the same sequence number. This happens to large packets "
+    "from virtual machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these "
+    "modules"
 )
 _CLIENTS_AT_ONCE = 512
 """Some 4 ms of work; heartbeats have their turn in between."""

@@ -48,7 +48,7 @@ class FrameReader:
         while len(self._buffer) - start >= _LENGTH.size:
             (size,) = _LENGTH.unpack_from(self._buffer, start)
             if not 1 <= size <= FRAME_BYTES_MAX:
-                raise FrameError(f"a frame of {size} bytes")
+                raise FrameError(f"invalid frame length: {size} bytes")
             end = start + _LENGTH.size + size
             if len(self._buffer) < end:
                 break

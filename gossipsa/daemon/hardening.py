@@ -19,10 +19,13 @@ def harden_process() -> tuple[str, ...]:
     try:
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     except (OSError, ValueError) as error:
-        refused.append(f"core dumps stay possible: {error}")
+        refused.append(f"cannot disable core dumps, which could contain keys: {error}")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(_PR_SET_DUMPABLE, 0, 0, 0, 0) != 0:
-        refused.append(f"process stays dumpable: {os.strerror(ctypes.get_errno())}")
+        refused.append(
+            "cannot protect the process from debuggers and core dumps (PR_SET_DUMPABLE): "
+            f"{os.strerror(ctypes.get_errno())}"
+        )
     refused.extend(_lock_memory(libc))
     return tuple(refused)
 

@@ -229,7 +229,11 @@ class Installer:
         if len(self._order) >= WAITING_MAX:
             self._report(Report(event="effect-refused", client=effect.client, detail=type(effect).__name__))
             if isinstance(effect, InstallClient | ActivateClient | RemoveClient | RestoreClient):
-                return ClientFailed(client=effect.client, epoch=effect.epoch, reason="too many effects wait")
+                return ClientFailed(
+                    client=effect.client,
+                    epoch=effect.epoch,
+                    reason="too many kernel and IKE daemon operations are queued",
+                )
             return None
         if isinstance(effect, RouteClient) and effect.present:
             self._clients.expect_route(effect)

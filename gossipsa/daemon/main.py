@@ -171,7 +171,8 @@ def check_address(address: IpAddress) -> None:
     except OSError as error:
         if error.errno == errno.EADDRNOTAVAIL:
             raise AddressAbsentError(
-                f"gateway.listen: this host does not have the address {address}, or not yet"
+                f"gateway.listen: this host does not have the address {address}; bring its interface up, or "
+                "correct the setting"
             ) from None
 
 
@@ -198,7 +199,7 @@ async def _preload_kernel() -> None:
     from gossipsa.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
 
     for missing in await preload_ciphers():
-        logger.info("this kernel has no cipher %s", missing)
+        logger.info("this kernel does not support the cipher %s", missing)
 
 
 @asynccontextmanager
@@ -234,8 +235,8 @@ def open_ike_daemon(
     ha_socket = inherited.get(HA_SOCKET_NAME)
     if ha_socket is None:
         logger.warning(
-            "no supervisor holds the HA socket %s: messages that charon sends while gossipsa is down are "
-            "lost. Use the units in docs/installation.md",
+            "the HA socket %s was not passed in by systemd, so messages that charon sends while gossipsa "
+            "is down are lost. Enable gossipsa.socket (docs/installation.md)",
             configuration.charon.ha_local,
         )
     for problem in inspect_protection(
@@ -252,7 +253,8 @@ def open_ike_daemon(
         )
     except OSError as error:
         raise ConfigurationError(
-            f"{configuration.file}: ike.ha_local: {configuration.charon.ha_local}: {error.strerror}"
+            f"{configuration.file}: ike.ha_local: cannot bind {configuration.charon.ha_local}: "
+            f"{error.strerror}"
         ) from None
 
 

@@ -94,11 +94,14 @@ class NumberKeeper:
                 None,
             )
             if sa is None:
-                self._refuse([effect.client], f"no SA {wanted.outbound_spi:08x}")
+                self._refuse([effect.client], f"SA {wanted.outbound_spi:08x} is not in the kernel")
                 continue
             sent = max(sa.sent, wanted.sent)
             if sent >= wanted.packet_limit:
-                self._refuse([effect.client], f"SA {wanted.outbound_spi:08x} is beyond the range")
+                self._refuse(
+                    [effect.client],
+                    f"SA {wanted.outbound_spi:08x} has already passed the end of its sequence number range",
+                )
                 continue
             states[effect.client] = effect.state
             limits[effect.client] = (lane_limit(sa.id, sent=sent, last=wanted.packet_limit),)

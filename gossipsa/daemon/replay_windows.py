@@ -53,7 +53,10 @@ async def close_windows(backends: Backends, changes: Mapping[ClientId, Sequence[
             if not waiting:
                 return reasons
             if trio.current_time() > give_up_s:
-                return reasons | {clients[sa_id]: "packets never ceased to come" for sa_id in waiting}
+                return reasons | {
+                    clients[sa_id]: "cannot close the replay window, because packets kept arriving"
+                    for sa_id in waiting
+                }
             await trio.sleep(_PAUSE_S)
     except KernelError as error:
         return reasons | {clients[sa_id]: str(error) for sa_id in waiting}

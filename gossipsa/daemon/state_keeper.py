@@ -60,7 +60,7 @@ class StateKeeper:
             directory.mkdir(mode=0o755, parents=True, exist_ok=True)
         except OSError as error:
             raise ConfigurationError(
-                f"gateway.state_directory: {directory} cannot be made: {error.strerror}"
+                f"gateway.state_directory: cannot create {directory}: {error.strerror}"
             ) from None
 
     def keep(self, effect: Remembered) -> None:
@@ -78,7 +78,7 @@ class StateKeeper:
                     return reason
                 await self._tried.wait()
             return ""
-        return f"{self._directory}: no answer"
+        return f"{self._directory}: the write timed out"
 
     async def run(self) -> None:
         """Write until cancelled."""

@@ -131,7 +131,7 @@ class StreamListener:
     def _evict_silent(self) -> None:
         """Close the least useful connection: first those that never said anything."""
         silent = min(self._connections, key=lambda other: (other.has_delivered, other.heard_s))
-        self._evict(silent, "for a newer one")
+        self._evict(silent, "closed to make room for a new connection")
 
     def _hold(self, connection: _Connection, held_bytes: int) -> None:
         """A connection has so much of an unfinished frame now."""
@@ -139,7 +139,7 @@ class StreamListener:
         connection.held_bytes = held_bytes
         if self._held_bytes > self._limits.unfinished_bytes_max:
             longest = max(self._connections, key=lambda other: (not other.has_delivered, other.held_bytes))
-            self._evict(longest, f"{longest.held_bytes} bytes of an unfinished frame")
+            self._evict(longest, f"closed while holding {longest.held_bytes} bytes of an incomplete frame")
 
     def _evict(self, victim: _Connection, why: str) -> None:
         self._counts.add(Count.STREAMS_REFUSED)
@@ -184,7 +184,7 @@ class StreamListener:
                 chunk = await connection.stream.receive_some(_CHUNK_BYTES)
             if waited.cancelled_caught:
                 self._counts.add(Count.STREAMS_BROKEN)
-                what = "silence" if reader.is_between_frames else "unfinished frame"
+                what = "idle" if reader.is_between_frames else "incomplete frame"
                 self._report(Report(event="stream-timeout", detail=f"{connection.peer}: {what}"))
                 return
             if not chunk:

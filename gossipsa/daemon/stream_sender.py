@@ -236,8 +236,8 @@ class StreamSender:
                 lane.stuck_connections += 1
                 if lane.stuck_connections == _STUCK_CONNECTIONS:
                     detail = (
-                        f"{lane.destination} accepts connections, but segments of {lane.stuck_bytes} bytes "
-                        "get lost: the path carries less, and tells nobody"
+                        f"{lane.destination} accepts connections, but TCP segments of {lane.stuck_bytes} "
+                        "bytes are lost: path MTU discovery fails. Allow ICMP on the path, or lower the MTU"
                     )
                     self._report(Report(event="stream-stuck", gateway=lane.name, detail=detail))
 

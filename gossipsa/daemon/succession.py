@@ -81,22 +81,26 @@ class Successor:
         """
         if _ends_for_good():
             raise SuccessionError(
-                "whoever started this process would take its end for that of gossipsa: restart it there"
+                "cannot restart in place: gossipsa runs under a supervisor or as the first process of a "
+                "container. Restart it through the supervisor"
             )
         if self.pid is not None:
-            raise SuccessionError(f"process {self.pid} is about to take over already")
+            raise SuccessionError(f"a restart is already in progress (new process {self.pid})")
         self._waits = False
         if program is None:
             await self._run(_own_command())
         elif await _can_replace(program):
             await self._run([str(program), "run", "--config", str(self._configuration), REPLACE])
         elif self._refuses_first():
-            raise SuccessionError("the upgrade from that release was ended: the mesh would refuse it")
+            raise SuccessionError(
+                "cannot downgrade to version 0.1.0: the mesh refuses that version since `gossipsa "
+                "authority end-upgrade`"
+            )
         else:
             await self._run_waiting(program)
         raise SuccessionError(
-            f"the new process ended with status {self._process and self._process.returncode}, and says why "
-            "in the log; the old one goes on"
+            f"the new process exited with status {self._process and self._process.returncode}; see the log "
+            "for the reason. The old process is still running"
         )
 
     async def _run(self, command: Sequence[str], *, stdin: int = subprocess.DEVNULL) -> None:
@@ -149,7 +153,7 @@ async def _can_replace(program: Path) -> bool:
     except OSError as error:
         raise SuccessionError(f"{program}: {error.strerror}") from None
     if told.returncode != 0:
-        raise SuccessionError(f"{program} is no gossipsa")
+        raise SuccessionError(f"{program} is not a working gossipsa: `run --help` failed")
     return REPLACE.encode() in told.stdout
 
 
@@ -159,7 +163,7 @@ def _interpreter(program: Path) -> list[str]:
         first = file.readline()
     words = [os.fsdecode(word) for word in first.removeprefix(b"#!").split()]
     if not first.startswith(b"#!") or not any("python" in word for word in words):
-        raise SuccessionError(f"{program}: its first line does not name the Python that runs it")
+        raise SuccessionError(f"{program}: the first line (#!) does not name a Python interpreter")
     return words
 
 
@@ -191,11 +195,13 @@ def end_running(admin_socket: Path) -> None:
     try:
         signal.pidfd_send_signal(running, signal.SIGTERM)
         if not select.select([running], [], [], _END_S)[0]:
-            raise SuccessionError(f"process {pid} has not ended within {_END_S:.0f} s")
+            raise SuccessionError(f"the running gossipsa (process {pid}) did not exit within {_END_S:.0f} s")
     except ProcessLookupError:
         pass
     except PermissionError:
-        raise SuccessionError(f"process {pid} is another user's") from None
+        raise SuccessionError(
+            f"cannot stop the running gossipsa (process {pid}): it belongs to another user. Use sudo"
+        ) from None
     finally:
         os.close(running)
 

@@ -48,7 +48,7 @@ def check_charon(
     if not charon.has_ha:
         yield problem(
             Check.CHARON,
-            "charon runs without its plugin `ha`, so gossipsa learns of no client",
+            "charon runs without its plugin `ha`, so gossipsa sees no clients and none can fail over",
             _ha_remedy(charon, settings or {}, has_selinux=has_selinux),
         )
     if settings is not None:
@@ -105,8 +105,8 @@ def _check_ha(
     if _is_elsewhere(remote, own_addresses):
         yield problem(
             Check.CHARON,
-            f"charon's plugin `ha` synchronises with another node ({_HA}.remote is {remote}). The plugin has "
-            "only one peer, so gossipsa learns of no client",
+            f"charon's plugin `ha` synchronises with another node ({_HA}.remote is {remote}). The plugin "
+            "supports only one peer, so gossipsa sees no clients",
             f"gossipsa replaces that cluster: {RUN_INIT}, which explains the migration",
         )
         return
@@ -121,7 +121,7 @@ def _check_ha(
         if has and has != wanted:
             yield problem(
                 Check.CHARON,
-                f"{_HA}.{name} is {has}, and {key} of gossipsa.toml says {wanted}",
+                f"{_HA}.{name} is {has}, but {key} in gossipsa.toml is {wanted}",
                 "set the same value in both files, and restart the daemon whose file you changed",
             )
     if is_enabled(settings.get(f"{_HA}.fifo_interface"), default=True):

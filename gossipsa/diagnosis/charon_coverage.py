@@ -30,7 +30,8 @@ def charon_gaps(charon: CharonFacts) -> Iterator[NotChecked]:
         and any(one.needs_shared_key for one in charon.connections.values())
     ):
         yield not_checked(
-            Check.SECRETS, reason=f"charon does not list the preshared keys of {secrets}, which is not read"
+            Check.SECRETS,
+            reason=f"charon does not list the preshared keys of {secrets}, and gossipsa never reads it",
         )
     unreadable = sum(each.ends is None for each in charon.certificates)
     if unreadable:

@@ -71,8 +71,8 @@ def _compare_mtus(mtus: Mapping[str, int]) -> Iterator[Finding]:
         if mtu < largest:
             yield warning(
                 Check.MTU,
-                f"its interface has an MTU of {mtu}, that of {others} {largest}: large packets of clients "
-                "that fail over to it are fragmented, or lost where ICMP is filtered",
+                f"its interface has an MTU of {mtu}, compared with {largest} on {others}: large packets of "
+                "clients that fail over to it are fragmented, or lost where ICMP is filtered",
                 "use the same MTU, or the same MSS on all gateways (charon.plugins.kernel-netlink.mss)",
                 gateway=name,
             )
@@ -212,7 +212,7 @@ def _compare_service_addresses(gateways: Digests, *, is_complete: bool) -> Itera
                 if each.linked.get(address, ()) != digest.linked.get(address, ()):
                     yield problem(
                         Check.ADDRESSES,
-                        f"links other addresses to service address {address} than {name} does",
+                        f"its linked addresses for service address {address} differ from those of {name}",
                         "use the same `linked` under [addresses] on both gateways",
                         gateway=other,
                     )

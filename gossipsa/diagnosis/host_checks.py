@@ -52,7 +52,7 @@ def check_charon_on_host(
     if configuration.gateway.ike_port != ports[1]:
         yield problem(
             Check.PORTS,
-            f"charon.port_nat_t is {ports[1]}, and ike.port of gossipsa.toml is "
+            f"charon.port_nat_t is {ports[1]}, but ike.port in gossipsa.toml is "
             f"{configuration.gateway.ike_port}: clients that fail over are sent to the wrong port",
             "set the same fixed port in both files, and restart the daemon whose file you changed",
         )

@@ -142,7 +142,7 @@ def _is_clock_set(gaps: list[NotChecked]) -> bool:
         gaps.append(
             not_checked(
                 Check.CLOCK,
-                reason=f"cannot ask whether the clock is synchronised: adjtimex: {os.strerror(number)}",
+                reason=f"cannot determine whether the clock is synchronised: adjtimex: {os.strerror(number)}",
                 remedy="remove ProtectClock from gossipsa's service, or look at `timedatectl`",
             )
         )

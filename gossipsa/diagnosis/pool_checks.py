@@ -95,8 +95,8 @@ def check_ha_pools(ours: CharonSettings, settings: Mapping[str, str]) -> Iterato
     if unknown:
         yield problem(
             Check.POOLS,
-            f"charon leases from {named(sorted(unknown))}, which gossipsa does not know: it neither opens "
-            "the pool nor reserves addresses in it",
+            f"charon leases from {named(sorted(unknown))}, which is missing from gossipsa's configuration: "
+            "gossipsa neither enables the pool nor reserves addresses in it",
             "list the same networks in ike.address_pools of gossipsa.toml, and restart gossipsa",
         )
     opens_itself = is_enabled(settings.get("charon.plugins.ha.monitor"), default=True) or settings.get(
@@ -106,7 +106,7 @@ def check_ha_pools(ours: CharonSettings, settings: Mapping[str, str]) -> Iterato
         yield warning(
             Check.POOLS,
             "if charon starts while gossipsa is not running, the pools of its `ha` plugin lease no address",
-            f"{RUN_INIT} to add the settings with which charon opens them by itself",
+            f"{RUN_INIT} to add the settings that let charon enable the pools by itself",
         )
 
 

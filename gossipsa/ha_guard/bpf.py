@@ -109,7 +109,7 @@ def _call(command: int, attribute: bytes) -> tuple[int, bytes]:
     architecture = own_architecture()
     number = _SYSTEM_CALLS.get((architecture.machine, architecture.pointer_bytes))
     if number is None:
-        raise OSError(errno.ENOSYS, f"the number of bpf(2) on {architecture.machine} is unknown")
+        raise OSError(errno.ENOSYS, f"the system call number of bpf(2) on {architecture.machine} is unknown")
     buffer = ctypes.create_string_buffer(attribute, _ATTRIBUTE_BYTES)
     libc = ctypes.CDLL(None, use_errno=True)
     result = libc.syscall(ctypes.c_long(number), ctypes.c_long(command), buffer, ctypes.c_long(len(buffer)))

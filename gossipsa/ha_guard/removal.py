@@ -78,9 +78,9 @@ def _refuse_pools(daemon: str) -> None:
     pool = next((name for name in configuration.settings if name.startswith(_POOLS)), None)
     if pool is not None and _is_loopback(configuration.settings.get(_REMOTE, "")):
         raise GossipsaError(
-            f"{configuration.origins[pool]} sets {pool}, which stops working without gossipsa. Move the pool "
-            "and its DNS servers back to swanctl.conf or ipsec.conf, delete that setting, then try again "
-            "(docs/strongswan.md#removing-gossipsa)"
+            f"{configuration.origins[pool]} sets {pool}, which stops working without gossipsa. Move the "
+            "pool and its DNS servers back to swanctl.conf or ipsec.conf, delete that setting, then try "
+            "again (docs/strongswan.md)"
         )
 
 

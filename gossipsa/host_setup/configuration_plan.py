@@ -31,7 +31,7 @@ from gossipsa.strongswan.settings import HA_PORT, CharonSettings
 _METHODS = {
     "lan": "A service address is announced on the LAN, by gratuitous ARP or neighbour advertisement.",
     "route": "A service address gets a route, which your routing daemon must announce.",
-    "command": "A program of yours moves a service address.",
+    "command": "Your program (`command`) moves a service address.",
 }
 
 
@@ -85,7 +85,12 @@ def plan_configuration(plan: Plan, survey: Survey, options: SetupOptions) -> Con
     if options.listen is not None:
         editor.set("gateway", "listen", str(options.listen), "The mesh port, UDP and TCP.")
     if options.advertise is not None:
-        editor.set("gateway", "advertise", str(options.advertise), "Other gateways reach this one here.")
+        editor.set(
+            "gateway",
+            "advertise",
+            str(options.advertise),
+            "Other gateways reach this gateway at this address.",
+        )
     _own_addresses(editor, survey, options)
     before = editor.load()
     _service_addresses(plan, editor, before, options)
@@ -139,7 +144,8 @@ def _choose_address(survey: Survey, options: SetupOptions) -> tuple[Endpoint, Ip
     ]
     if not fixed:
         raise ConfigurationError(
-            "this host has no fixed address that other gateways could reach. Name one with --listen ADDRESS"
+            "this host has no fixed address that other gateways could reach. Specify one with --listen "
+            "ADDRESS"
         )
     named = survey.ike_addresses
     serving = {each.interface for each in survey.addresses if each.address in named}
@@ -192,7 +198,12 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
         # The daemon has another working directory and PATH.
         found = shutil.which(program)
         program = os.path.abspath(found or program) if found or "/" in program else program
-        editor.set("addresses", "command", [program, *arguments], "gossipsa runs it to move an address.")
+        editor.set(
+            "addresses",
+            "command",
+            [program, *arguments],
+            "gossipsa runs this program to move a service address.",
+        )
         if found is None:
             plan.steps.append(f"Install {program} and make it executable: no address can move without it.")
 
@@ -260,7 +271,7 @@ def _own_addresses(editor: _Editor, survey: Survey, options: SetupOptions) -> No
         if endpoint.address in floating:
             raise ConfigurationError(
                 f"`[gateway] {key}` would be {endpoint.address}, which {_mover(endpoint.address, survey)} "
-                f"moves between hosts. A gateway needs a fixed address: name it with --{key} ADDRESS"
+                f"moves between hosts. A gateway needs a fixed address: specify it with --{key} ADDRESS"
             )
     local = planned.gateway.local_ike_addresses
     fixed = [address for address in local if address not in floating]

@@ -14,6 +14,7 @@ from ipaddress import ip_interface
 from pathlib import Path
 
 from gossipsa.diagnosis.interfaces import InterfaceAddress
+from gossipsa.diagnosis.processes import command_lines
 from gossipsa.identifiers import IpAddress
 
 CONFIGURATION_FILES = (
@@ -22,7 +23,6 @@ CONFIGURATION_FILES = (
 )
 _UNIT_LINK = Path("/etc/systemd/system/multi-user.target.wants/keepalived.service")
 _SYSTEMD = Path("/run/systemd/system")
-_PROC = Path("/proc")
 _INTERFACES = Path("/sys/class/net")
 _VRRP_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 """RFC 5798 section 7.3. With `use_vmac`, the addresses are on an interface that has such a MAC address."""
@@ -73,7 +73,7 @@ def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
     Args:
         host: the addresses that the host has now.
     """
-    commands = list(_command_lines())
+    commands = list(command_lines("keepalived"))
     named = [Path(found[1]) for each in commands if (found := _FILE_OPTION.search(each))]
     ids = [found[1] for each in commands if (found := _ID_OPTION.search(each))]
     own_id = ids[0] if ids else socket.gethostname().partition(".")[0]
@@ -159,21 +159,6 @@ def _statements(
 def _expanded(use: re.Match[str], parameters: dict[str, str]) -> str:
     is_definition = use.string[use.end() :].lstrip().startswith("=")
     return use[0] if is_definition else parameters.get(use[1] or use[2], use[0])
-
-
-def _command_lines() -> Iterator[str]:
-    """Those of the keepalived processes in this network namespace, with NUL between arguments."""
-    for process in _PROC.glob("[0-9]*"):
-        if _text(process / "comm").strip() == "keepalived" and _shares_network(process):
-            yield _text(process / "cmdline")
-
-
-def _shares_network(process: Path) -> bool:
-    try:
-        return (process / "ns/net").readlink() == (_PROC / "thread-self/ns/net").readlink()
-    except OSError:
-        # Only root may look. Assume that the process belongs to this host.
-        return True
 
 
 def _text(file: Path) -> str:

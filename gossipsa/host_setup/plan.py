@@ -86,7 +86,9 @@ def read_if_present(file: Path) -> str | None:
     except OSError as error:
         raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise ConfigurationError(f"{file}: cannot be edited, because it is not UTF-8. Convert it") from None
+        raise ConfigurationError(
+            f"{file}: cannot be edited, because it is not UTF-8. Convert it to UTF-8"
+        ) from None
 
 
 def can_write(file: Path) -> bool:

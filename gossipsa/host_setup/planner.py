@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.config import Configuration
+from gossipsa.diagnosis.examination import Finding
+from gossipsa.diagnosis.frr import check_frr
 from gossipsa.errors import ConfigurationError
 from gossipsa.ha_guard.protection import inspect_protection
 from gossipsa.host_setup import vrrp_plan
@@ -33,6 +35,7 @@ def make_plan(survey: Survey, options: SetupOptions) -> tuple[Plan, Configuratio
             f"not checked, because they cannot be read: {', '.join(map(str, unreadable))}. Run as root."
         )
     plan.warnings += vrrp_plan.proposal(survey, configuration, options.command)
+    plan.warnings += _frr_warnings(configuration)
     if configuration.charon is not None:
         for_charon = preparations(survey, options, configuration)
         plan.files += for_charon.files
@@ -59,6 +62,12 @@ def preparations(survey: Survey, options: SetupOptions, configuration: Configura
             raise ConfigurationError(". ".join(protection.problems()))
         plan.warnings += protection.problems()
     return plan
+
+
+def _frr_warnings(configuration: Configuration) -> Iterator[str]:
+    for each in check_frr(configuration):
+        cause = each.cause if isinstance(each, Finding) else each.reason
+        yield f"{cause}. {each.remedy[0].upper()}{each.remedy[1:]}."
 
 
 def _accepting_steps(survey: Survey, configuration: Configuration) -> Iterator[str]:

@@ -50,9 +50,9 @@ def encode_header(header: Header) -> bytes:
         IkeFieldError: a field does not fit.
     """
     if len(header.spi_i) != IKE_SPI_BYTES or len(header.spi_r) != IKE_SPI_BYTES:
-        raise IkeFieldError("an IKE SPI has 8 bytes")
+        raise IkeFieldError("an IKE SPI must have 8 bytes")
     if not HEADER_BYTES <= header.length_bytes <= MESSAGE_BYTES_MAX:
-        raise IkeFieldError(f"IKE message of {header.length_bytes} bytes")
+        raise IkeFieldError(f"invalid IKE message length: {header.length_bytes} bytes")
     flags = _FLAG_INITIATOR * header.is_initiator | _FLAG_RESPONSE * header.is_response
     try:
         return _LAYOUT.pack(
@@ -82,9 +82,9 @@ def decode_header(datagram: bytes) -> Header:
     )
     if version >> 4 != 2:
         # RFC 7296 section 2.5: the minor version is ignored.
-        raise IkeMessageError(f"IKE major version {version >> 4}")
+        raise IkeMessageError(f"unsupported IKE major version {version >> 4}")
     if length_bytes != len(datagram):
-        raise IkeMessageError(f"IKE message of {len(datagram)} bytes says that it has {length_bytes}")
+        raise IkeMessageError(f"IKE message has {len(datagram)} bytes, but its header says {length_bytes}")
     return Header(
         spi_i=spi_i,
         spi_r=spi_r,

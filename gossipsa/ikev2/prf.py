@@ -53,7 +53,7 @@ def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> byte
     algorithm = _hash(transform)
     rounds = -(-length_bytes // algorithm.digest_size)
     if rounds > _ROUNDS_MAX:
-        raise UnsupportedTransformError(f"prf+ gives no {length_bytes} bytes")
+        raise UnsupportedTransformError(f"prf+ cannot produce {length_bytes} bytes")
     keyed = crypto.hmac.HMAC(key, algorithm)
     output = block = b""
     for number in range(1, rounds + 1):

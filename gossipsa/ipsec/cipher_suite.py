@@ -274,14 +274,14 @@ def cipher_suite(*, encryption: int, encryption_key_bits: int | None, integrity:
     key_bits = encryption_key_bits or (cipher.key_bits[0] if len(cipher.key_bits) == 1 else 0)
     if key_bits not in cipher.key_bits:
         raise UnsupportedTransformError(
-            f"encryption transform {_name(Encr, encryption)} has no key of {key_bits} bits"
+            f"encryption transform {_name(Encr, encryption)} does not support a key of {key_bits} bits"
         )
     key_bytes = key_bits // 8 + cipher.salt_bytes
     if cipher.icv_bytes:
         if integrity:
             raise UnsupportedTransformError(
-                f"encryption transform {_name(Encr, encryption)} brings its own integrity protection, "
-                f"{_name(Integ, integrity)} cannot go with it"
+                f"encryption transform {_name(Encr, encryption)} is an AEAD cipher, and cannot be combined "
+                f"with {_name(Integ, integrity)}"
             )
         return CipherSuite(
             encryption=encryption,

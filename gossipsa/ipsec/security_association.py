@@ -180,7 +180,7 @@ class Uncarried(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=F
     inbound_spi: U32
     """Of the CHILD_SA that it is, or 0."""
     what: Name
-    """Fit for a log, such as "CHILD_SA 'net' is of AH"."""
+    """Fit for a log, such as "CHILD_SA 'net' uses AH instead of ESP"."""
 
 
 class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):

@@ -101,7 +101,9 @@ class DirectInstall:
                 self.active[activation.client] = None
                 answers.append(None)
             else:
-                answers.append(IkeDaemonError(f"client {activation.client.hex()} is not here"))
+                answers.append(
+                    IkeDaemonError(f"client {activation.client.hex()} is not installed on this gateway")
+                )
         return tuple(answers)
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:

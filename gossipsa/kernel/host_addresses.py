@@ -120,11 +120,11 @@ def read_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
                     if message.type == NLMSG_ERROR:
                         refusal = read_answer(answer, message)
                         if refusal is not None:
-                            raise refusal.to_error("addresses of the host")
+                            raise refusal.to_error("cannot list the host's addresses")
                     if message.type == _RTM_NEWADDR:
                         found += _address_in(answer, message, every=every)
     except OSError as error:
-        raise KernelError(f"addresses of the host: {error}", errno=error.errno or 0) from None
+        raise KernelError(f"cannot list the host's addresses: {error}", errno=error.errno or 0) from None
 
 
 async def ask_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:

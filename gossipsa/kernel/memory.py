@@ -126,7 +126,9 @@ class MemoryKernel:
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         """No IKE daemon listens to it."""
         await trio.lowlevel.checkpoint()
-        return (KernelError("nobody would replace the SA", errno=errno.EOPNOTSUPP),) * len(ids)
+        return (
+            KernelError("cannot expire the SA: there is no IKE daemon to rekey it", errno=errno.EOPNOTSUPP),
+        ) * len(ids)
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.block_outbound(blocks))

@@ -310,7 +310,7 @@ class MemorySad:
     def _add(self, new: NewSa) -> None:
         if new.id in self._sas:
             raise KernelError(
-                f"SA {new.id.spi:08x} to {new.id.destination} exists already", errno=errno.EEXIST
+                f"SA {new.id.spi:08x} to {new.id.destination} already exists", errno=errno.EEXIST
             )
         keys = EspKeys(
             encryption=new.encryption,

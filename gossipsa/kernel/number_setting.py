@@ -31,7 +31,7 @@ def check_numbers(change: SetNumbers, *, kernel_sent: int, esn: bool) -> None:
     """
     highest = max(change.sent or 0, change.received or 0)
     if highest > sequence_max(esn=esn):
-        raise KernelError(f"sequence number {highest} does not fit the SA", errno=errno.ERANGE)
+        raise KernelError(f"sequence number {highest} is too large for the SA", errno=errno.ERANGE)
     if change.sent is None and kernel_sent:
         raise KernelError("the SA is in use for sending: `sent` must be given", errno=errno.EINVAL)
     if change.sent is not None and change.sent < kernel_sent:

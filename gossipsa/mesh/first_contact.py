@@ -113,7 +113,7 @@ class FirstContact:
             case introduction.TRUST:
                 self._trust.hear_unsealed(data[2:], now_ns=now_ns)
             case _:
-                raise IntroductionError("a notice that came over a stream")
+                raise IntroductionError("this kind of notice is not allowed over TCP")
 
     def _met(self, name: GatewayName, there: Endpoint) -> None:
         """An identity was shown by whoever is there."""

@@ -153,7 +153,7 @@ class MeshPort:
         """This gateway is reached elsewhere: everybody is told, and partners over streams made anew."""
         self._introductions.move_to(own)
         self._swim.move_to(own, now_ns=now_ns)
-        self._outbox.report("mesh-address-changed", detail=f"reached at {own} now")
+        self._outbox.report("mesh-address-changed", detail=f"this gateway's mesh address is now {own}")
 
     def show_trust(self, name: GatewayName) -> None:
         """A gateway is expelled, and would take us for dead: it hears why, if that fits into a datagram."""
@@ -189,4 +189,4 @@ class MeshPort:
 
 def whence(source: Endpoint | None) -> str:
     """For reports: where something came from that has no sender."""
-    return f"datagram from {source}" if source is not None else "stream"
+    return f"over UDP from {source}" if source is not None else "over TCP"

@@ -19,6 +19,7 @@ from gossipsa.core.effects import Effect
 from gossipsa.core.inputs import Input
 from gossipsa.core.outbox import Outbox
 from gossipsa.identifiers import GatewayName
+from gossipsa.plain_text import plural
 from gossipsa.swim.allowance import SenderAllowances
 from gossipsa.swim.member import MemberView
 from gossipsa.wire.codec import Value
@@ -151,4 +152,4 @@ class RenewedIdentities:
 
 def _describe(identity: Identity) -> str:
     days = (identity.not_after_s - identity.not_before_s) // 86_400
-    return f"{identity.serial.hex()}, valid for {days} days"
+    return f"serial {identity.serial.hex()}, valid for {plural(days, 'day')}"

@@ -13,6 +13,7 @@ from gossipsa.core.effects import RememberTrust
 from gossipsa.core.outbox import Outbox
 from gossipsa.identifiers import GatewayName
 from gossipsa.mesh.mesh_message import OfferTrust, PassTrust
+from gossipsa.plain_text import plural
 from gossipsa.swim.allowance import Allowance, SenderAllowances
 from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
@@ -58,7 +59,8 @@ class TrustKeeper:
         if self._keyring.calendar.is_implausible:
             self._outbox.report(
                 "clock-implausible",
-                detail="it contradicts the validity of our identity, and is moved into it",
+                detail="this host's clock is outside the validity period of its mesh identity, so gossipsa "
+                "uses the nearest time within that period; synchronise the clock (NTP)",
             )
         self._check(now_ns)
 
@@ -115,7 +117,9 @@ class TrustKeeper:
             return
         if not self._keyring.follow(newer):
             self._outbox.report(
-                "trust-list-refused", detail=f"version {newer.version} does not follow from ours, {whence}"
+                "trust-list-refused",
+                detail=f"version {newer.version} is not a valid successor of the current trust list, from "
+                f"{whence}",
             )
             return
         self._outbox.report("trust-list-accepted", detail=f"version {newer.version}, from {whence}")
@@ -144,7 +148,11 @@ class TrustKeeper:
         if refusal is not None:
             self._outbox.report("own-identity-refused", detail=refusal.value)
         elif left_s < WARN_DAYS * _DAY_S:
-            self._outbox.report("identity-ends-soon", detail=f"in {left_s // _DAY_S} days")
+            self._outbox.report(
+                "identity-ends-soon",
+                detail="the mesh identity expires in "
+                f"{plural(left_s // _DAY_S, 'day') if left_s >= _DAY_S else 'less than a day'}",
+            )
         else:
             return
         self._warn_s = now_s + _DAY_S

@@ -199,18 +199,21 @@ class Fitness(Part):
         own = self._told_addresses.could_serve(record)
         if own is None:
             return Obstacle.NO_ADDRESS.because(
-                f"no IPv{ike_sa.remote.address.version} address of the IKE daemon is known here: "
-                "name it in `[ike] addresses`"
+                f"the standby has no IPv{ike_sa.remote.address.version} IKE address; add one to `[ike] "
+                "addresses` there"
             )
         if self._told_addresses.is_missing(own):
             return Obstacle.NO_ADDRESS.because(
-                f"the IKE address {own} is not on this host: correct `[ike] addresses`, and behind a NAT "
-                "name the public address in `[ike] public_addresses`"
+                f"the standby's IKE address {own} is not on its host; correct `[ike] addresses` there. "
+                "Behind a NAT, the public address belongs in `[ike] public_addresses`"
             )
         if not self._told_addresses.is_unmoved(record, own) and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         ):
-            return Obstacle.TRANSPORT_MODE.because("what it encrypts is bound to the address of its gateway")
+            return Obstacle.TRANSPORT_MODE.because(
+                "a transport mode SA is bound to its gateway's address; connect the client to a service "
+                "address, or use tunnel mode"
+            )
         if reason := self._told_addresses.nat_obstacle(record, own):
             return reason
         local = local_endpoint(ike_sa.remote, own, ike_port=self._ike_port)

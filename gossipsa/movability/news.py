@@ -52,7 +52,7 @@ class Movability(Part):
             self._outbox.report(
                 "clients-immovable",
                 client=clients[0] if len(clients) == 1 else None,
-                detail=f"{obstacle.summary}; {self._example(obstacle, clients)}",
+                detail=f"clients {obstacle.summary}; {self._example(obstacle, clients)}",
                 count=len(clients),
             )
         if movable:

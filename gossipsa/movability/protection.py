@@ -18,8 +18,8 @@ from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
 
 _BEHIND_NAT = Obstacle.BEHIND_NAT.because(
-    "the client's NAT will probably drop a redirect from another gateway; "
-    "connect it to a service address, or run the client agent (docs/behind-nat.md)"
+    "the client's NAT will probably drop a redirect from another gateway; connect the client to a service "
+    "address, or run the client agent (docs/planning.md)"
 )
 
 
@@ -60,14 +60,14 @@ class Protection:
         if self._addresses.is_unknown(address):
             return Obstacle.UNKNOWN_ADDRESS.because(
                 f"the client is connected to {address}, which gossipsa neither probes nor moves; make it a "
-                "service address if it floats (keepalived), or else name it in `[ike] addresses`"
+                "service address if it floats (keepalived), or else add it to `[ike] addresses`"
             )
         standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
         able = [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
         if standby is not None and able and standby not in able:
             return Obstacle.BEHIND_NAT.because(
-                f"only {standby}, which would get {address}, can reach the client through its NAT, but it "
-                "has no usable copy; `gossipsa explain` shows why"
+                f"only {standby}, which would get {address}, can reach the client through its NAT, but "
+                f"{standby} has no usable copy; `gossipsa explain` shows why"
             )
         return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
 

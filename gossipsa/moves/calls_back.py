@@ -284,7 +284,7 @@ class CallsBack(Part):
     def answered_late(self, case: Case, *, now_ns: int) -> None:
         """A client that was called back in vain has heard it after all. Its record says so to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
-        self._outbox.report("client-kept", client=case.client, detail="answered late")
+        self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
 
 
 def _expected_by(case: Case, now_ns: int) -> Sequence[int]:

@@ -72,7 +72,7 @@ class Cells:
     def decode(cls, data: bytes, *, first: int) -> Cells:
         """Reads `encode`. Raises ValueError for a length that is no number of cells."""
         if len(data) % CELL.size:
-            raise ValueError(f"{len(data)} bytes are no number of cells")
+            raise ValueError(f"{len(data)} bytes is not a whole number of IBLT cells")
         cells = cls(first=first, end=first + len(data) // CELL.size)
         for place, (count, symbols, checks) in enumerate(CELL.iter_unpack(data)):
             cells._counts[place], cells._sums[place], cells._checks[place] = count, symbols, checks

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import StrEnum
 
+from gossipsa.plain_text import plural
+
 REASON_CHARACTERS_MAX = 255
 
 
@@ -61,27 +63,27 @@ _WORDS = frozenset(Obstacle)
 def summarise(counts: Mapping[str, int]) -> str:
     """Says how many clients cannot be moved, and why, from numbers by word.
 
-    `12 clients cannot be moved: 10 in transport mode (...); 2 whose connection other gateways do not have`
+    `12 clients cannot fail over: 10 in transport mode ...; 2 whose connection is missing on the standbys`
     """
     total = sum(counts.values())
     parts = [
         f"{count} {Obstacle.of(word).summary}"
         for word, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))
     ]
-    return f"{total} client{'' if total == 1 else 's'} cannot be moved: {'; '.join(parts)}"
+    return f"{plural(total, 'client')} cannot fail over: {'; '.join(parts)}"
 
 
 _SUMMARIES = {
-    Obstacle.TRANSPORT_MODE: "in transport mode (only their gateway's address could take them along)",
-    Obstacle.PPK: "with a post-quantum preshared key (the IKE daemon does not tell what follows from it)",
-    Obstacle.NO_CONNECTION: "whose connection other gateways do not have",
-    Obstacle.NO_CHILD: "whose child other gateways do not have in that connection",
+    Obstacle.TRANSPORT_MODE: "in transport mode without a service address",
+    Obstacle.PPK: "with a post-quantum preshared key (PPK), not yet rekeyed",
+    Obstacle.NO_CONNECTION: "whose connection is missing on the standbys",
+    Obstacle.NO_CHILD: "whose child configuration is missing on the standbys",
     Obstacle.NO_ADDRESS: "for whose address family the standbys have no usable IKE address",
-    Obstacle.SELECTORS: "whose traffic selectors are everything to everything",
-    Obstacle.TOO_LONG: "whose state does not fit into an HA message (charon.plugins.ha.buflen)",
-    Obstacle.NO_INTERFACE: "whose if_id or mark belongs to no interface of other gateways",
-    Obstacle.IN_USE: "whose addresses another connection has there",
-    Obstacle.OLDER_RELEASE: "that other gateways are too old to serve",
+    Obstacle.SELECTORS: "with unrestricted traffic selectors on both sides",
+    Obstacle.TOO_LONG: "whose state is too large for an HA message (charon.plugins.ha.buflen)",
+    Obstacle.NO_INTERFACE: "whose if_id or mark has no matching interface on the standbys",
+    Obstacle.IN_USE: "whose addresses are in use by another connection on the standbys",
+    Obstacle.OLDER_RELEASE: "whose standbys run a gossipsa version that is too old",
     Obstacle.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
     Obstacle.LIBIPSEC: "whose gateway or standby uses charon's kernel-libipsec plugin",
     Obstacle.NO_HA_PLUGIN: "whose standbys run charon without the ha plugin",

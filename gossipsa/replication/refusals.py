@@ -17,7 +17,9 @@ from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.shards import NOWHERE, ShardMap
 from gossipsa.wire.levels import LEVEL, fits
 
-_TOO_OLD = Obstacle.OLDER_RELEASE.because("its gossipsa would not know how to serve this client")
+_TOO_OLD = Obstacle.OLDER_RELEASE.because(
+    "the standby's gossipsa version cannot serve this client; upgrade the standby"
+)
 
 
 class Refusals:

@@ -113,7 +113,7 @@ class Activator:
                 self._proven_count = segment_count
                 return {}
         error = CharonRefusedError(
-            f"IKE_SA stays passive: is charon.plugins.ha.segment_count not {segment_count}?"
+            f"the IKE_SA stays passive; check that charon.plugins.ha.segment_count is {segment_count}"
         )
         return {sa.spis: error for sa in sas}
 
@@ -144,7 +144,10 @@ class Activator:
                 elif trio.current_time() < deadline_s:
                     await trio.sleep(SET_UPS_POLL_S)
                 else:
-                    logger.warning("a segment is switched while clients connect in it: charon drops them")
+                    logger.warning(
+                        "activating an HA segment while new clients are connecting in it: charon drops "
+                        "those connection attempts"
+                    )
                     await self._lend_addresses(sas, segment, segment_count, wire_formats)
                     break
             in_the_way = [

@@ -20,6 +20,7 @@ from gossipsa.daemon.ike_daemon import ActivateClient, Answer, ExpectRequest, Ik
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
+from gossipsa.plain_text import plural
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.strongswan.activation import Activation, Activator
 from gossipsa.strongswan.address_pools import AddressPools
@@ -153,7 +154,7 @@ class Charon:
             if connections is None:
                 connections = await self._follower.look_at_configuration(session)
                 if session.connections is None:
-                    raise CharonUnavailableError("charon has yet to load its connections")
+                    raise CharonUnavailableError("charon has not loaded its connections yet")
         except IkeDaemonError as error:
             return (error,) * len(clients)
         means = self._means(session, connections)
@@ -222,7 +223,7 @@ class Charon:
             failed = await self._activate(activations, {each.client for each in clients})
             for each, state in zip(clients, states, strict=True):
                 if state is None:
-                    answers.append(CharonRefusedError("client was not imported"))
+                    answers.append(CharonRefusedError("the client was not imported into charon"))
                     continue
                 answers.append(failed.get(state.ike_sa.spis))
                 if answers[-1] is None:
@@ -242,7 +243,11 @@ class Charon:
             self._follower.read_messages()
             for each in requests:
                 state = self._table.state(each.client)
-                answers.append(None if state is not None else CharonRefusedError("client is not known"))
+                answers.append(
+                    None
+                    if state is not None
+                    else CharonRefusedError("the client is not in gossipsa's table of charon's clients")
+                )
                 if state is None:
                     continue
                 expected = state.ike_sa.message_id_responder
@@ -304,7 +309,7 @@ class Charon:
                     held += [each.client for each in some if self._take_if_held(each.client, listed, before)]
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
-                logger.warning("clients cannot be adopted: %s", error)
+                logger.warning("cannot adopt the clients that charon already has: %s", error)
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
         return tuple(held)
@@ -342,7 +347,7 @@ class Charon:
     def _known(self, client: ClientId) -> ClientState:
         state = self._table.state(client)
         if state is None:
-            raise CharonRefusedError("client is not known")
+            raise CharonRefusedError("the client is not in gossipsa's table of charon's clients")
         return state
 
     async def _rekey(
@@ -445,7 +450,7 @@ class Charon:
         reasons = Counter(str(answer) for answer in answers if answer is not None)
         for reason, count in reasons.items():
             self._follower.counters[f"{what}_refused"] += count
-            logger.warning("%s of %d clients refused: %s", what, count, reason)
+            logger.warning("%s failed for %s: %s", what, plural(count, "client"), reason)
 
 
 def _follow(each: ImportClient, take: Callable[[ClientId, ClientState], None]) -> Answer:

@@ -46,13 +46,13 @@ ClientEvent = ClientChanged | ClientDeleted
 class Neglected(Enum):
     """Why a message, or something known, was left aside. Counted, for metrics and logs."""
 
-    UNKNOWN_IKE_SA = "about an IKE_SA that is not followed"
-    UNUSABLE = "lacks something, or describes what cannot be carried"
-    TOO_MANY_CLIENTS = "one client more than the table holds"
-    TOO_MANY_CHILDREN = "one CHILD_SA more than a client may have"
-    TOO_MANY_HALF_OPEN = "oldest IKE_SA that is not established gave way to a new one"
-    TOO_MANY_GENERATIONS = "oldest IKE_SA of a client, and its CHILD_SAs, gave way to a new one"
-    HALF_OPEN_EXPIRED = "IKE_SA was never established"
+    UNKNOWN_IKE_SA = "ignored a message about an unknown IKE_SA"
+    UNUSABLE = "ignored a message that is incomplete, or describes an SA that cannot fail over"
+    TOO_MANY_CLIENTS = "ignored a client, because the client table is full"
+    TOO_MANY_CHILDREN = "ignored a CHILD_SA, because its client has too many"
+    TOO_MANY_HALF_OPEN = "too many half-open IKE_SAs; stopped tracking the oldest"
+    TOO_MANY_GENERATIONS = "a client has too many IKE_SAs; stopped tracking the oldest and its CHILD_SAs"
+    HALF_OPEN_EXPIRED = "stopped tracking an IKE_SA that was never established"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,7 +205,7 @@ class ClientTable:
             CallerError: the state has no IKE_SA, or the table is full.
         """
         if not state.ike_sas:
-            raise CallerError("a client without an IKE_SA cannot be followed")
+            raise CallerError("cannot track a client that has no IKE_SA")
         self.forget(client)
         for sa in state.ike_sas:
             other = self._by_spis.get(sa.spis)
@@ -213,7 +213,7 @@ class ClientTable:
                 self._remove(other)
             self._half_open.pop(sa.spis, None)
         if len(self._clients) >= self._limits.clients_max:
-            raise CallerError(f"more than {self._limits.clients_max} clients")
+            raise CallerError(f"the client table is full ({self._limits.clients_max} clients)")
         adopted = _Client(
             id=client,
             sas={sa.spis: sa for sa in state.ike_sas},

@@ -75,7 +75,7 @@ _PER_CPU_SINCE = (6, 0, 2)
 _DIES_OF_SET_UPS = (6, 0, 1)
 """See `activation`."""
 _INTERFACE_ID = Uncarried(
-    inbound_spi=0, what="the connection has an if_id of its own; give it to its children instead"
+    inbound_spi=0, what="the connection sets an if_id; set it on the connection's children instead"
 )
 # No event tells that connections were loaded. To list a thousand takes charon some milliseconds.
 _CONFIGURATION_S = 2.0
@@ -192,7 +192,7 @@ class CharonFollower:
     def session(self) -> Session:
         """The connection to the charon that lives now. Raises CharonUnavailableError."""
         if self._session is None:
-            raise CharonUnavailableError("charon is not there")
+            raise CharonUnavailableError("gossipsa is not connected to charon")
         return self._session
 
     def start_reading(self) -> None:
@@ -240,7 +240,7 @@ class CharonFollower:
         before = self._complaints[what]
         self._complaints[what] += times
         if before.bit_length() != self._complaints[what].bit_length():
-            logger.warning("%s (%d times)", what, self._complaints[what])
+            logger.warning("%s (occurrences: %d)", what, self._complaints[what])
 
     async def _follow_messages(self) -> None:
         with trio.move_on_after(self._settings.adoption_wait_ns / 1e9):
@@ -268,7 +268,7 @@ class CharonFollower:
                 message = decode(data, wire_format)
             except HaDecodeError as error:
                 self.counters["ha_undecodable"] += 1
-                self._complain(f"HA message left aside: {error}")
+                self._complain(f"ignored an HA message: {error}")
                 continue
             session.wire_formats = (wire_format,)
             if message.type is MessageType.RESYNC:
@@ -277,7 +277,7 @@ class CharonFollower:
             self.take(message)
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
-            logger.warning("HA messages were lost: our receive buffer was full")
+            logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
             self._resync_wanted.set()
         return len(batch)
 
@@ -289,7 +289,11 @@ class CharonFollower:
         """Charon names all its segments when it starts."""
         count = max(message.values(Attribute.SEGMENT, int), default=0)
         if count != self.segment_count and 1 <= count <= SEGMENTS_MAX:
-            logger.warning("charon has %d HA segments, not %d as configured here", count, self.segment_count)
+            logger.warning(
+                "charon has %d HA segments, but ike.segment_count is %d; set both to the same value",
+                count,
+                self.segment_count,
+            )
             self.segment_count = count
 
     async def _expire(self) -> None:
@@ -315,7 +319,7 @@ class CharonFollower:
     async def _resync(self, session: Session) -> None:
         """Ask charon for everything it has."""
         self.counters["resyncs"] += 1
-        logger.warning("asking charon for all its clients; it rekeys their CHILD_SAs")
+        logger.warning("requesting a full resync from charon, which rekeys the CHILD_SAs of all its clients")
         try:
             async with self.changing:
                 message = resync_message(self.segment_count)
@@ -323,7 +327,7 @@ class CharonFollower:
                 # Charon repeats addresses as they were at first.
                 await self.list_all(session)
         except IkeDaemonError as error:
-            logger.warning("charon did not tell: %s", error)
+            logger.warning("the resync with charon failed: %s", error)
 
     async def _watch_configuration(self) -> None:
         """Tell when charon has other connections than before: loaded anew, or after a start."""
@@ -336,7 +340,7 @@ class CharonFollower:
                 try:
                     await self.look_at_configuration(session)
                 except IkeDaemonError as error:
-                    self._complain(f"charon does not list its connections: {error}")
+                    self._complain(f"cannot list charon's connections: {error}")
                 now_s = trio.current_time()
                 is_new = now_s - session.began_s < _NEW_FOR_S
                 pause_s = _NEW_CONFIGURATION_S if is_new else _CONFIGURATION_S
@@ -401,7 +405,7 @@ class CharonFollower:
                     self._stopped(self._session.silence or error)
                 elif str(error) != complaint:
                     complaint = str(error)
-                    logger.warning("charon cannot be followed: %s", complaint)
+                    logger.warning("cannot connect to charon, retrying: %s", complaint)
             await trio.sleep(_RECONNECT_S)
 
     async def _follow_one_life(self) -> None:
@@ -413,7 +417,11 @@ class CharonFollower:
                 try:
                     await events.register([event])
                 except CharonRefusedError:
-                    logger.warning("charon has no VICI event %s: clients that move are not noticed", event)
+                    logger.warning(
+                        "charon has no VICI event %s, so gossipsa does not notice when a client changes "
+                        "its address; upgrade to strongSwan 5.9.2 or later",
+                        event,
+                    )
             await self._started(commands, events)
             while True:
                 self._take_vici(*await events.next_event())
@@ -425,17 +433,19 @@ class CharonFollower:
         release = text(await commands.request("version"), "version")
         wire_formats = wire_formats_of_release(release)
         if not wire_formats:
-            raise CharonUnavailableError(f"charon {release!r} speaks no HA version that is spoken here")
+            raise CharonUnavailableError(
+                f"strongSwan {release!r} uses an HA protocol version that gossipsa does not support"
+            )
         if release_numbers(release) < _REKEYS_SINCE:
             logger.warning(
-                "charon %s has no command to rekey CHILD_SAs of clients that moved here: they live on the "
-                "sequence numbers that are left; strongSwan 5.5.2 and later have it",
+                "strongSwan %s cannot rekey CHILD_SAs on request, so clients that fail over to here can "
+                "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
                 release,
             )
         if release_numbers(release) == _DIES_OF_SET_UPS:
             logger.warning(
-                "charon 6.0.1 dies if a client begins to connect at the moment when others are taken over "
-                "(strongSwan issue 2781): use 6.0.2, or set the log level of ike to 0 in all its logs"
+                "charon 6.0.1 crashes if a client starts to connect during a takeover (strongSwan issue "
+                "2781); upgrade to 6.0.2, or set the log level of `ike` to 0 in all of charon's loggers"
             )
         if release_numbers(release) >= _PER_CPU_SINCE:
             await events.register(["child-updown"])
@@ -472,12 +482,12 @@ class CharonFollower:
             plugins=plugins,
             has_named_segments=read_settings().get(_SEGMENT_COUNT) == str(self.segment_count),
         )
-        logger.info("charon %s is up", release)
+        logger.info("connected to charon %s", release)
         self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
         self._has_session.set()
 
     def _stopped(self, error: Exception) -> None:
-        logger.warning("charon is gone: %s", error)
+        logger.warning("lost the connection to charon: %s", error)
         self.counters["charon_stops"] += 1
         # What it said last, deletes by an orderly shutdown among them, comes before the news of its end.
         self.start_reading()
@@ -511,7 +521,7 @@ class CharonFollower:
         for child in sa.children:
             if child.is_per_cpu and is_up:
                 self.read_messages()
-                part = uncarried_child(child.name, child.inbound_spi, "is for one processor of several")
+                part = uncarried_child(child.name, child.inbound_spi, "is a per-CPU SA")
                 self._emit(self.table.cannot_be_carried(sa.spis, part))
             elif child.is_per_cpu:
                 self._emit(self.table.child_gone(sa.spis, child.inbound_spi))

@@ -161,7 +161,7 @@ def encode(message: HaMessage, wire_format: WireFormat, *, byteorder: ByteOrder 
         try:
             out += _encode_value(ENCODINGS[attribute], value, wire_format, byteorder)
         except (OverflowError, struct.error, UnicodeEncodeError):
-            raise HaEncodeError(f"value of {attribute.name} does not fit") from None
+            raise HaEncodeError(f"the value of HA attribute {attribute.name} is out of range") from None
     return bytes(out)
 
 
@@ -244,7 +244,7 @@ class _Reader:
     def _string(self) -> str:
         end = self._data.find(b"\0", self._offset)
         if end < 0:
-            raise HaDecodeError("string in an HA message has no end")
+            raise HaDecodeError("string in an HA message is not terminated")
         text = self._take(end - self._offset)
         self._offset += 1
         try:
@@ -274,7 +274,7 @@ def _encode_value(encoding: Encoding, value: HaValue, wire_format: WireFormat, b
     match encoding, value:
         case Encoding.IKE_ID, IkeId(version=version, spis=spis, we_initiated=we_initiated):
             if len(spis.initiator) != IKE_SPI_BYTES or len(spis.responder) != IKE_SPI_BYTES:
-                raise HaEncodeError("an IKE SPI has 8 bytes")
+                raise HaEncodeError("an IKE SPI must have 8 bytes")
             return _IKE_ID.pack(version, spis.initiator, spis.responder, we_initiated)
         case Encoding.IDENTITY, Identity(type=kind, data=data):
             length = len(data).to_bytes(wire_format.identity_length_bytes, "big")
@@ -284,7 +284,7 @@ def _encode_value(encoding: Encoding, value: HaValue, wire_format: WireFormat, b
             return _HOST.pack(port, family) + address.packed
         case Encoding.STRING, str():
             if "\0" in value:
-                raise HaEncodeError("a string in an HA message has no NUL in it")
+                raise HaEncodeError("a string in an HA message must not contain NUL")
             return value.encode() + b"\0"
         case Encoding.CHUNK, bytes():
             return struct.pack("!H", len(value)) + value

@@ -75,8 +75,8 @@ class HaSender:
             delivery = await self.send(datagrams)
             if delivery is not Delivery.LOST:
                 return delivery
-            logger.warning("charon had no room for HA messages; %d are sent again", len(datagrams))
-        raise CharonUnavailableError("charon has no room for HA messages")
+            logger.warning("charon's HA receive buffer was full; resending messages (%d)", len(datagrams))
+        raise CharonUnavailableError("charon's HA receive buffer is full")
 
     def send_now(self, datagrams: Sequence[bytes]) -> None:
         """Send a few datagrams without a pause between them.
@@ -89,7 +89,7 @@ class HaSender:
         try:
             sent = self._socket.send(*datagrams)
         except OSError as error:
-            raise CharonUnavailableError(f"HA message cannot be sent: {error.strerror}") from error
+            raise CharonUnavailableError(f"cannot send an HA message to charon: {error.strerror}") from error
         if not sent:
             raise CharonUnavailableError("charon does not listen for HA messages")
 

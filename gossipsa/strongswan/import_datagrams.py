@@ -48,14 +48,14 @@ def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes
         try:
             datagrams = tuple(encode_in_each(messages, formats))
         except CallerError as error:
-            reason = Obstacle.OTHER.because(f"client cannot be told to charon: {error}")
+            reason = Obstacle.OTHER.because(f"the client cannot be encoded as HA messages: {error}")
             raise CharonRefusedError(reason) from None
         longest = max(map(len, datagrams))
         if longest > bytes_max:
             raise CharonRefusedError(
                 Obstacle.TOO_LONG.because(
-                    f"client needs an HA message of {longest} bytes, and charon reads {bytes_max}; raise "
-                    "charon.plugins.ha.buflen, and ha_message_bytes_max of gossipsa with it"
+                    f"the client needs an HA message of {longest} bytes, but charon accepts only "
+                    f"{bytes_max}; raise both charon.plugins.ha.buflen and ike.ha_message_bytes_max"
                 )
             )
         return datagrams

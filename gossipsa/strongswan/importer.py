@@ -82,9 +82,11 @@ class Importer:
             if delivery is not Delivery.LOST:
                 return delivery is Delivery.READ
             logger.warning(
-                "charon had no room for HA messages: import of %d clients, try %d", len(chunk), attempt + 1
+                "charon's HA receive buffer was full during an import (clients: %d, attempt: %d)",
+                len(chunk),
+                attempt + 1,
             )
-        raise CharonUnavailableError("charon has no room for HA messages")
+        raise CharonUnavailableError("charon's HA receive buffer is full")
 
     async def _send_stages(self, chunk: Sequence[_Prepared], listing: CharonListing) -> Delivery:
         datagrams = [data for client in chunk for data in client.datagrams.first]
@@ -154,12 +156,12 @@ def _missing(state: ClientState, listed: Mapping[IkeSpis, ListedIkeSa]) -> str:
     """Say what charon lacks of a client; an empty text if nothing."""
     found = listed.get(state.ike_sa.spis)
     if found is None:
-        return "charon did not install the IKE_SA; its log tells why"
+        return "charon did not install the IKE_SA; see charon's log"
     if found.state not in (PASSIVE, ESTABLISHED):
-        return f"charon left the IKE_SA in state {found.state}; its log tells why"
+        return f"charon left the IKE_SA in state {found.state}; see charon's log"
     wanted = {child.inbound_spi for child in state.children}
     lacking = wanted - {child.inbound_spi for child in found.children}
     if lacking:
         spis = ", ".join(f"{spi:08x}" for spi in sorted(lacking))
-        return f"charon did not install CHILD_SAs with inbound SPI {spis}; its log tells why"
+        return f"charon did not install CHILD_SAs with inbound SPI {spis}; see charon's log"
     return ""

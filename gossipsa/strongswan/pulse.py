@@ -58,7 +58,9 @@ async def _ask(connection: ViciConnection, process: CharonProcess | None) -> Non
     async with trio.open_nursery() as nursery:
         nursery.start_soon(ask)
         await _until_idle(process)
-        failures.append(CharonUnavailableError("charon hangs: it is idle, and does not answer on VICI"))
+        failures.append(
+            CharonUnavailableError("charon hangs: its process is idle, but does not answer over VICI")
+        )
         nursery.cancel_scope.cancel()
     if failures:
         raise failures[0]

@@ -64,7 +64,7 @@ def ike_sa_added(message: HaMessage) -> IkeSa:
     """
     ike_id = _required(message.value(Attribute.IKE_ID, IkeId), Attribute.IKE_ID)
     if ike_id.version != 2:
-        raise UnusableMessageError("IKEv1 is not carried")
+        raise UnusableMessageError("IKEv1 is not supported")
     return IkeSa(
         spis=ike_id.spis,
         we_initiated=ike_id.we_initiated,
@@ -143,7 +143,7 @@ def child_sa_added(message: HaMessage) -> ChildSa:
     """
     mode = _required(message.number(Attribute.IPSEC_MODE), Attribute.IPSEC_MODE)
     if message.number(Attribute.ALG_ENCR) is None:
-        raise UncarriedChildError(message, "is of AH")
+        raise UncarriedChildError(message, "uses AH instead of ESP")
     if mode not in IpsecMode.__members__.values():
         name = "IP-TFS mode" if mode == _MODE_IPTFS else f"mode {mode}"
         raise UncarriedChildError(message, f"is in {name}")
@@ -211,7 +211,7 @@ def _key_exchanges(message: HaMessage) -> tuple[int, ...]:
     packed = message.value(Attribute.ALG_ADD_KES, Secret) or b""
     methods = [int.from_bytes(packed[at : at + 2], "big") for at in range(0, len(packed), 2)]
     if len(methods) > ADDITIONAL_KEY_EXCHANGES_MAX:
-        raise UnusableMessageError("HA message has more additional key exchanges than there can be")
+        raise UnusableMessageError("HA message has too many additional key exchanges")
     return tuple(methods)
 
 

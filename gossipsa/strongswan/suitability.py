@@ -69,11 +69,12 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
     for child in state.children:
         _check_child(child, state.ike_sa, means.connections)
     if state.uncarried:
-        _refuse(Obstacle.OTHER, f"charon cannot be told that {state.uncarried[0].what}")
+        _refuse(Obstacle.OTHER, f"charon's ha plugin cannot import this client: {state.uncarried[0].what}")
     if not _has_key_exchanges(state, means.formats):
         _refuse(
             Obstacle.OLDER_RELEASE,
-            "client uses additional key exchanges (RFC 9370), which charon has from strongSwan 6.0.1 on",
+            "the client uses additional key exchanges (RFC 9370); upgrade the standby to strongSwan 6.0.1 "
+            "or later",
         )
     if not is_surely_short(state, bytes_max=means.message_bytes_max):
         import_datagrams(state, means.formats, bytes_max=means.message_bytes_max)
@@ -92,17 +93,17 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
     if connection is None:
         _refuse(
             Obstacle.NO_CONNECTION,
-            f"charon has no connection named {sa.connection!r}; "
-            "load one with the name that it has at the client's gateway",
+            f"charon has no connection named {sa.connection!r}; load it on the standby under the same name "
+            "as on the owner",
         )
     elif connection.ike_version == "IKEv1" or sa.ike_version != 2:
-        _refuse(Obstacle.OTHER, f"connection {sa.connection!r} of charon is for IKEv1; only IKEv2 is carried")
+        _refuse(Obstacle.OTHER, f"connection {sa.connection!r} uses IKEv1; only IKEv2 clients can fail over")
     # A gateway of 2b13500 does not tell of the first, but of the second.
     if not sa.is_sk_d_known or (sa.conditions & CONDITION_PPK and sa.old_sk_d is None):
         _refuse(
             Obstacle.PPK,
-            "IKE_SA was made with a postquantum preshared key, of which charon does not tell; "
-            "movable once IKE_SA and CHILD_SAs were rekeyed",
+            "the IKE_SA uses a post-quantum preshared key (PPK), and charon does not export the derived "
+            "keys; the client is protected once its IKE_SA and CHILD_SAs have been rekeyed",
         )
     try:
         cipher_suite(
@@ -112,13 +113,15 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
     except UnsupportedTransformError as error:
         _refuse(
             Obstacle.OTHER,
-            f"gossipsa cannot compute with the algorithms of the IKE_SA: {error}; "
-            "use AES or ChaCha20-Poly1305, with HMAC-SHA1 or HMAC-SHA2, in the IKE proposals",
+            f"gossipsa does not support the algorithms of the IKE_SA: {error}; use AES or "
+            "ChaCha20-Poly1305, with HMAC-SHA1 or HMAC-SHA2, in the IKE proposals",
         )
     lacking = _algorithms(sa) - means.algorithms
     if means.algorithms and lacking:
         _refuse(
-            Obstacle.OTHER, f"charon has no plugin for {', '.join(sorted(lacking))}, which the IKE_SA uses"
+            Obstacle.OTHER,
+            f"charon has no plugin for {', '.join(sorted(lacking))}, which the IKE_SA uses; load the same "
+            "plugins on all gateways",
         )
 
 
@@ -136,18 +139,20 @@ def _check_child(child: ChildSa, sa: IkeSa, connections: Connections) -> None:
     if configured is None:
         _refuse(
             Obstacle.NO_CHILD,
-            f"connection {sa.connection!r} of charon has no child named {child.name!r}; "
-            "load one with the name that it has at the client's gateway",
+            f"connection {sa.connection!r} has no child named {child.name!r}; load it on the standby under "
+            "the same name as on the owner",
         )
     if configured.has_label:
-        _refuse(Obstacle.OTHER, f"{where} has a security label, which charon cannot be told of")
+        _refuse(Obstacle.OTHER, f"{where} has a security label, which charon's ha plugin cannot import")
     if child.ipcomp:
-        _refuse(Obstacle.OTHER, f"CHILD_SA is compressed, which is not carried; set ipcomp = no in {where}")
+        _refuse(
+            Obstacle.OTHER, f"the CHILD_SA uses IPComp, which cannot fail over; set ipcomp = no in {where}"
+        )
     if child.mode is not IpsecMode.TUNNEL and not configured.mode.startswith(child.mode.name):
         _refuse(
             Obstacle.OTHER,
-            f"CHILD_SA is in {child.mode.name.lower()} mode, {where} of charon in {configured.mode.lower()} "
-            "mode; configure both gateways alike",
+            f"the CHILD_SA is in {child.mode.name.lower()} mode, but {where} is in "
+            f"{configured.mode.lower()} mode on the standby; use the same mode on both gateways",
         )
     _check_selectors(child, sa, configured, where)
 
@@ -159,19 +164,28 @@ def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: 
         if not _overlap(child.local_selectors, [own]):
             _refuse(
                 Obstacle.TRANSPORT_MODE,
-                "CHILD_SA is in transport mode: its policies name the address of the client's gateway; "
-                f"use tunnel mode in {where}, or have the address move to the taker",
+                "the CHILD_SA is in transport mode, so its policies contain the owner's address; use "
+                f"tunnel mode in {where}, or connect the client to a service address",
             )
     elif configured.local and all(each is None for each in configured.local):
         if not _overlap(child.local_selectors, [own]):
             _refuse(
                 Obstacle.OTHER,
-                f"CHILD_SA names the address of the client's gateway, as local_ts of {where} is not set",
+                "the CHILD_SA's local traffic selector is the owner's address, because local_ts is not set "
+                f"in {where}; set local_ts, or connect the client to a service address",
             )
     elif not _overlap(child.local_selectors, configured.local):
-        _refuse(Obstacle.OTHER, f"local_ts of {where} has none of the networks that the client uses")
+        _refuse(
+            Obstacle.OTHER,
+            f"local_ts of {where} matches none of the networks that the client uses; use the same local_ts "
+            "on all gateways",
+        )
     if not _overlap(child.remote_selectors, configured.remote):
-        _refuse(Obstacle.OTHER, f"remote_ts of {where} has none of the client's own networks")
+        _refuse(
+            Obstacle.OTHER,
+            f"remote_ts of {where} matches none of the client's networks; use the same remote_ts on all "
+            "gateways",
+        )
 
 
 def _overlap(selectors: Sequence[TrafficSelector], ranges: Sequence[AddressRange | None]) -> bool:

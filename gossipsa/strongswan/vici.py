@@ -26,8 +26,8 @@ from gossipsa.strongswan.vici_codec import (
 
 _RECEIVE_BYTES = 64 * 1024
 _ANOTHER_USER = (
-    "; charon has another user than root (charon.user): let gossipsa into its group, by SupplementaryGroups= "
-    "in `systemctl edit gossipsa`"
+    "; if charon runs as a user other than root (charon.user), add charon's group to SupplementaryGroups= "
+    "with `systemctl edit gossipsa`"
 )
 
 
@@ -55,7 +55,9 @@ class ViciConnection:
             stream = await trio.open_unix_socket(str(path))
         except OSError as error:
             hint = _ANOTHER_USER if isinstance(error, PermissionError) else ""
-            raise CharonUnavailableError(f"no VICI at {path}: {error.strerror}{hint}") from error
+            raise CharonUnavailableError(
+                f"cannot connect to the VICI socket {path}: {error.strerror}{hint}"
+            ) from error
         return cls(stream, timeout_ns=timeout_ns)
 
     @property
@@ -124,12 +126,12 @@ class ViciConnection:
                 answer = await exchange
             complete = True
         except trio.TooSlowError:
-            raise CharonUnavailableError("VICI did not answer in time") from None
+            raise CharonUnavailableError("charon did not answer a VICI request in time") from None
         finally:
             if not complete:
                 self.close()
         if text(answer, "success") == "no":
-            raise CharonRefusedError(text(answer, "errmsg") or "charon refused")
+            raise CharonRefusedError(text(answer, "errmsg") or "charon refused the VICI request")
         return answer
 
     async def _request(

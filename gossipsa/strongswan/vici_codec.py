@@ -150,7 +150,7 @@ def decode_message(data: bytes) -> ViciMessage:
         if element in _WITH_VALUE:
             value, offset = _decode_value(data, offset)
         if (items is None) is (element in (_Element.LIST_ITEM, _Element.LIST_END)):
-            raise ViciDecodeError("VICI list and what surrounds it are mixed up")
+            raise ViciDecodeError("VICI list is not nested correctly")
         match element:
             case _Element.SECTION_START:
                 if len(sections) > DEPTH_MAX:
@@ -161,7 +161,7 @@ def decode_message(data: bytes) -> ViciMessage:
             case _Element.SECTION_END:
                 sections.pop()
                 if not sections:
-                    raise ViciDecodeError("VICI section ends that did not begin")
+                    raise ViciDecodeError("VICI section end has no matching start")
             case _Element.KEY_VALUE:
                 sections[-1][name] = value
             case _Element.LIST_START:

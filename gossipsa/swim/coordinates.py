@@ -100,18 +100,20 @@ def decode_coordinate(data: bytes) -> Coordinate:
         CoordinateRefusedError: not a coordinate, or one that no gateway can have.
     """
     if len(data) != COORDINATE_BYTES:
-        raise CoordinateRefusedError(f"a coordinate has {COORDINATE_BYTES} bytes, not {len(data)}")
+        raise CoordinateRefusedError(f"a coordinate must have {COORDINATE_BYTES} bytes, not {len(data)}")
     *position_ms, height_ms, adjustment_ms = (
         int.from_bytes(data[offset : offset + 3], "big", signed=True) / _UNITS_PER_MS
         for offset in range(0, COORDINATE_BYTES - 2, 3)
     )
     error = int.from_bytes(data[-2:], "big") / _ERROR_UNITS
     if not ERROR_MIN <= error <= ERROR_MAX:
-        raise CoordinateRefusedError(f"the error is {error}")
+        raise CoordinateRefusedError(f"the coordinate's error estimate {error} is out of range")
     if height_ms < HEIGHT_MIN_MS or abs(adjustment_ms) > DISTANCE_MAX_MS:
-        raise CoordinateRefusedError(f"the height is {height_ms} ms, the adjustment {adjustment_ms} ms")
+        raise CoordinateRefusedError(
+            f"the coordinate's height ({height_ms} ms) or adjustment ({adjustment_ms} ms) is out of range"
+        )
     if _length(position_ms) + height_ms > DISTANCE_MAX_MS:
-        raise CoordinateRefusedError("farther away than anything on earth")
+        raise CoordinateRefusedError("the coordinate is implausibly far away")
     return Coordinate(
         position_ms=tuple(position_ms), height_ms=height_ms, adjustment_ms=adjustment_ms, error=error
     )
@@ -136,7 +138,7 @@ class Vivaldi:
             CoordinateRefusedError: the round trip is negative, not finite, or longer than any.
         """
         if not 0 <= rtt_ms <= RTT_MAX_MS:
-            raise CoordinateRefusedError(f"a round trip of {rtt_ms} ms")
+            raise CoordinateRefusedError(f"a round-trip time of {rtt_ms} ms is out of range")
         rtt_ms = max(rtt_ms, HEIGHT_MIN_MS)
         self._pull(other, rtt_ms)
         self._adjust(other, rtt_ms)

@@ -11,11 +11,16 @@ from gossipsa.swim.messages import SwimPacket
 
 
 class Way(Enum):
-    """A way between us and another, as an operator calls it."""
+    """A path between this gateway and another. The values appear in JSON output."""
 
     DATAGRAMS_OUT = "datagrams to it"
     DATAGRAMS_IN = "datagrams from it"
     STREAM = "stream"
+
+    @property
+    def text(self) -> str:
+        """The path as messages name it."""
+        return {Way.DATAGRAMS_OUT: "outgoing UDP", Way.DATAGRAMS_IN: "incoming UDP", Way.STREAM: "TCP"}[self]
 
 
 class Send(msgspec.Struct, frozen=True, kw_only=True):

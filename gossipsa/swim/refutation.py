@@ -155,7 +155,8 @@ class OwnClaim:
 def _checked(metadata: bytes) -> bytes:
     if len(metadata) > METADATA_BYTES_MAX:
         raise ConfigurationError(
-            f"swim: {len(metadata)} bytes of metadata, at most {METADATA_BYTES_MAX} possible"
+            f"this gateway's membership metadata has {len(metadata)} bytes, but the maximum is "
+            f"{METADATA_BYTES_MAX}"
         )
     return metadata
 

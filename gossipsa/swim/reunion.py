@@ -55,7 +55,9 @@ class SeedCalls:
             ConfigurationError: more than `seeds_max`.
         """
         if len(seeds) > self._settings.seeds_max:
-            raise ConfigurationError(f"swim: {len(seeds)} seeds, at most {self._settings.seeds_max} possible")
+            raise ConfigurationError(
+                f"there are {len(seeds)} seeds, but swim.seeds_max allows only {self._settings.seeds_max}"
+            )
         for seed in seeds:
             self._calls.pop(seed, None)
         while len(self._calls) + len(seeds) > self._settings.seeds_max:

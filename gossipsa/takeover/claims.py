@@ -197,7 +197,11 @@ class Claims(Part):
             return Verdict.OWNER_ALIVE, owned.record.epoch
         record = self._store.get(claim.client)
         if claim.epoch.boot != sender.boot:
-            self._outbox.report("claim-refused", gateway=sender.gateway, detail="epoch of another boot")
+            self._outbox.report(
+                "claim-refused",
+                gateway=sender.gateway,
+                detail="the claim's epoch belongs to another instance",
+            )
             return Verdict.OUTBID, claim.epoch
         if record is None:
             return Verdict.GRANTED, claim.epoch

@@ -188,7 +188,11 @@ class DeadGateways(Part):
         verdict = dead.liveness.verdict(round_trip_ns=self._peers.round_trip_ns(name), now_ns=now_ns)
         if verdict is IkeVerdict.ANSWERS and not dead.vetoed:
             dead.vetoed = True
-            self._outbox.report("takeover-vetoed", gateway=name, detail="its IKE daemon answers")
+            self._outbox.report(
+                "takeover-vetoed",
+                gateway=name,
+                detail="the gateway's IKE daemon still answers liveness probes",
+            )
         elif verdict is IkeVerdict.SILENT:
             dead.begun = True
             dead.unbegun.add(self._store.clients_of(name))

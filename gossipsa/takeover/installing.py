@@ -41,11 +41,11 @@ class Installs(Part):
         own = self._told_addresses.serving(record, remote)
         try:
             if own is None:
-                raise CallerError("no IKE address of the client's family here")
+                raise CallerError("this gateway has no IKE address of the client's address family")
             if reason := self._told_addresses.nat_obstacle(record, own):
                 raise CallerError(reason)
             if not self._numbers.suffice(attempt, record):
-                raise CallerError("it was rekeyed since its numbers were chosen")
+                raise CallerError("the client was rekeyed after its sequence numbers were chosen")
             local = local_endpoint(remote, own, ike_port=self._ike_port)
             state = with_endpoints(record.state, local=local, remote=remote)
             self._check_inbound_spis(case, state)
@@ -81,7 +81,9 @@ class Installs(Part):
         for child in state.children:
             for client, other in self._cases.states_with_inbound_spi(child.inbound_spi):
                 if client != case.client and other.ike_sa.local.address == state.ike_sa.local.address:
-                    raise CallerError(f"another client has its inbound SPI {child.inbound_spi:08x} here")
+                    raise CallerError(
+                        f"another client on this gateway already uses inbound SPI {child.inbound_spi:08x}"
+                    )
 
     def commit(self, case: Case, *, now_ns: int) -> None:
         """A client has answered: owns it under the epoch of the attempt, and has it activated."""

@@ -122,7 +122,7 @@ class LateRekeys(Part):
             "client-ahead",
             client=case.client,
             gateway=probe.record.owner,
-            detail="it rekeyed its IKE_SA with its former owner, and is reinstalled",
+            detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
         ours = self._cases.disown(case, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))

@@ -286,7 +286,10 @@ class PacedRekeys(Part):
         case.installed.rekeys_asked = asked or None
         if refuses_child_rekeys(case.ike_sa):
             if asked.keys() - before.keys():
-                detail = "Windows behind a NAT refuses the rekey. It keeps its keys until it rekeys itself"
+                detail = (
+                    "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
+                    "keys until it starts a rekey itself"
+                )
                 self._outbox.report("rekey-skipped", client=case.client, detail=detail)
             return
         for spi, times in asked.items():

@@ -232,10 +232,14 @@ class Takeovers(Part):
         if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be here only once: see connections.py.
             case.twin = record
-            self.failed(case, "its IKE_SA is here under another id", now_ns=now_ns)
+            self.failed(
+                case, "the client's IKE_SA is already installed here under another client ID", now_ns=now_ns
+            )
             return
         if self._is_called_already(case, record):
-            self.failed(case, "its IKE_SA is being taken over under another id", now_ns=now_ns)
+            self.failed(
+                case, "the client's IKE_SA is already being taken over under another client ID", now_ns=now_ns
+            )
             return
         if attempt.is_quiet and not self._has_ike_daemon:
             # Nothing is installed before it answers, and nothing could be afterwards.
@@ -244,7 +248,7 @@ class Takeovers(Part):
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._open_doors.seen_at(case.client, known, now_ns=now_ns)
         if not self._installs.install(case, record, remote=remote):
-            self.failed(case, "its record is of no use here", now_ns=now_ns)
+            self.failed(case, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
         self._cases.listen(case, record.state.ike_sa.spis)
         if attempt.is_quiet:

@@ -267,7 +267,7 @@ class TicketOffice:
         if body is None:
             return _refusal(owner, "this connection cannot be taken over by another gateway")
         if not received:
-            return _refusal(owner, "no other gateway has given a key for tickets yet")
+            return _refusal(owner, "no other gateway has provided a ticket key yet")
         keys = [each.key for each in received]
         names = b"".join(key.name for key in keys)
         self._edition_key = self._edition_key or self._entropy(_EDITION_KEY_BYTES)
@@ -276,7 +276,7 @@ class TicketOffice:
         ).digest()
         written = write_ticket(body, keys, salt=self._entropy(SALT_BYTES), seed=self._entropy(SEED_BYTES))
         if written is None:
-            return _refusal(owner, "what a gateway has to know of this connection is too long for a ticket")
+            return _refusal(owner, "the connection's state is too large for a ticket")
         ticket, count = written
         issued = Issued(
             owner=owner,

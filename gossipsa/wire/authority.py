@@ -31,7 +31,7 @@ def first_trust_list(mesh: str, authority: SigningKey) -> TrustList:
     try:
         trust = msgspec.convert(unsigned, TrustList)
     except msgspec.ValidationError as error:
-        raise AuthorityError(f"no label for a mesh: {error}") from None
+        raise AuthorityError(f"invalid mesh name: {error}") from None
     return sign_trust_list(trust, authority)
 
 
@@ -77,9 +77,12 @@ def issue(
             Identity,
         )
     except msgspec.ValidationError as error:
-        raise AuthorityError(f"no identity: {error}") from None
+        raise AuthorityError(f"cannot issue the mesh identity: {error}") from None
     if trust.is_revoked(unsigned):
-        raise AuthorityError(f"identities of {name} from before this moment are revoked: try in a second")
+        raise AuthorityError(
+            f"the mesh identities of {name} were revoked just now, and a new one would be revoked too; try "
+            "again in a second"
+        )
     return sign_identity(unsigned, authority)
 
 
@@ -121,7 +124,7 @@ def add_successor(trust: TrustList, authority: SigningKey, successor: bytes) -> 
     """
     _check_trusted(trust, authority)
     if successor in trust.authorities:
-        raise AuthorityError("the trust list has this authority already")
+        raise AuthorityError("this authority is already in the trust list")
     return _next(
         trust,
         authority,
@@ -138,9 +141,11 @@ def retire(trust: TrustList, authority: SigningKey, retired: bytes) -> TrustList
     """
     _check_trusted(trust, authority)
     if retired == authority.public:
-        raise AuthorityError("an authority cannot retire itself: another one has to sign that")
+        raise AuthorityError(
+            "an authority cannot retire itself; sign with the key of another trusted authority"
+        )
     if retired not in trust.authorities:
-        raise AuthorityError("the trust list has no such authority")
+        raise AuthorityError("the authority to retire is not in the trust list")
     return _next(
         trust, authority, authorities=tuple(other for other in trust.authorities if other != retired)
     )
@@ -148,7 +153,9 @@ def retire(trust: TrustList, authority: SigningKey, retired: bytes) -> TrustList
 
 def _check_trusted(trust: TrustList, authority: SigningKey) -> None:
     if authority.public not in trust.authorities:
-        raise AuthorityError("the trust list does not trust this authority key")
+        raise AuthorityError(
+            "this authority key is not in the trust list; use the key and the trust list of the same mesh"
+        )
 
 
 def _next(trust: TrustList, authority: SigningKey, **changes: object) -> TrustList:
@@ -157,5 +164,5 @@ def _next(trust: TrustList, authority: SigningKey, **changes: object) -> TrustLi
         # Constraints hold for decoded values only.
         checked: TrustList = msgspec.convert(msgspec.to_builtins(changed, builtin_types=(bytes,)), TrustList)
     except (msgspec.ValidationError, ValueError) as error:
-        raise AuthorityError(f"no trust list: {error}") from None
+        raise AuthorityError(f"cannot update the trust list: {error}") from None
     return sign_trust_list(checked, authority)

@@ -48,11 +48,11 @@ def _encode_extension(value: object) -> object:
 def _decode_extension(wanted: Any, value: Any) -> object:
     if wanted is IpAddress:
         if not isinstance(value, bytes):
-            raise ValueError("an address is 4 or 16 bytes")
+            raise ValueError("an address must have 4 or 16 bytes")
         return _address(value)
     if wanted is Secret:
         if not isinstance(value, bytes) or len(value) > SECRET_BYTES_MAX:
-            raise ValueError(f"key material is at most {SECRET_BYTES_MAX} bytes")
+            raise ValueError(f"key material must have at most {SECRET_BYTES_MAX} bytes")
         return Secret(value)
     raise NotImplementedError(wanted)
 
@@ -64,7 +64,7 @@ def _address(packed: bytes) -> IPv4Address | IPv6Address:
         return IPv4Address(packed)
     if len(packed) == 16:
         return IPv6Address(packed)
-    raise ValueError("an address is 4 or 16 bytes")
+    raise ValueError("an address must have 4 or 16 bytes")
 
 
 _ENCODER = msgspec.msgpack.Encoder(enc_hook=_encode_extension)

@@ -26,7 +26,7 @@ class GatewayKeys(msgspec.Struct, frozen=True):
     def from_seed(cls, seed: bytes) -> GatewayKeys:
         """Raises CallerError if the seed is not SEED_BYTES long."""
         if len(seed) != SEED_BYTES:
-            raise CallerError(f"a gateway's private key has {SEED_BYTES} bytes, not {len(seed)}")
+            raise CallerError(f"a gateway's private key must have {SEED_BYTES} bytes, not {len(seed)}")
         return cls(
             SigningKey.from_seed(_derive(seed, b"gossipsa ed25519")),
             KeyPair.from_private(_derive(seed, b"gossipsa x25519")),

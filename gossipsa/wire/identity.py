@@ -62,9 +62,11 @@ class Identity(Value, frozen=True):
 
     def __post_init__(self) -> None:
         if not all(is_printable(text) for text in (self.mesh, self.name, self.site, self.zone)):
-            raise ValueError("mesh, name, site and zone must be printable, without blanks at the ends")
+            raise ValueError(
+                "mesh, name, site and zone must be printable, without leading or trailing spaces"
+            )
         if self.not_after_s <= self.not_before_s:
-            raise ValueError("an identity must not end before it begins")
+            raise ValueError("a mesh identity must expire after it becomes valid")
 
     def has_keys_of(self, other: Identity) -> bool:
         return (self.signing_key, self.exchange_key) == (other.signing_key, other.exchange_key)
@@ -97,16 +99,18 @@ def decode_identity(data: bytes) -> Identity:
         IdentityError: malformed, another encoding than ours, too long, or not signed so.
     """
     if len(data) > IDENTITY_BYTES_MAX:
-        raise IdentityError(f"an identity has at most {IDENTITY_BYTES_MAX} bytes, not {len(data)}")
+        raise IdentityError(f"a mesh identity must have at most {IDENTITY_BYTES_MAX} bytes, not {len(data)}")
     try:
         identity = _IDENTITY_DECODER.decode(data)
     except MessageDecodeError as error:
-        raise IdentityError(f"no identity: {error}") from None
+        raise IdentityError(f"invalid mesh identity: {error}") from None
     # One identity has one form: whoever compares bytes compares identities.
     if encode(identity) != data:
-        raise IdentityError("no identity: not in its shortest form")
+        raise IdentityError("invalid mesh identity: the encoding is not canonical")
     if not is_signed(identity.authority, Domain.IDENTITY, _statement(identity), identity.signature):
-        raise IdentityError(f"the identity of {identity.name} is not signed by the authority that it names")
+        raise IdentityError(
+            f"the mesh identity of {identity.name} is not signed by the authority that it names"
+        )
     return identity
 
 
@@ -119,7 +123,7 @@ def sign_identity(unsigned: Identity, authority: SigningKey) -> Identity:
     named = msgspec.structs.replace(unsigned, authority=authority.public)
     signed = msgspec.structs.replace(named, signature=authority.sign(Domain.IDENTITY, _statement(named)))
     if len(encode(signed)) > IDENTITY_BYTES_MAX:
-        raise IdentityError("mesh, name, site and zone are too long together")
+        raise IdentityError("mesh, name, site and zone are too long together; shorten one of them")
     return signed
 
 
@@ -142,7 +146,7 @@ def decode_request(data: bytes) -> IdentityRequest:
     try:
         request = _REQUEST_DECODER.decode(data)
     except MessageDecodeError as error:
-        raise IdentityError(f"no request for an identity: {error}") from None
+        raise IdentityError(f"invalid identity request: {error}") from None
     statement = request.signing_key + request.exchange_key
     if not is_signed(request.signing_key, Domain.IDENTITY_REQUEST, statement, request.signature):
         raise IdentityError("the request is not signed with the key that it names")

@@ -82,11 +82,11 @@ def decode_introduction(data: bytes) -> Introduction:
         IntroductionError: malformed, or of another length.
     """
     if len(data) != INTRODUCTION_BYTES:
-        raise IntroductionError(f"an introduction has {INTRODUCTION_BYTES} bytes, not {len(data)}")
+        raise IntroductionError(f"an introduction must have {INTRODUCTION_BYTES} bytes, not {len(data)}")
     start = 2 + _LENGTH_BYTES
     length = int.from_bytes(data[2:start], "big")
     if any(data[start + length :]):
-        raise IntroductionError("an introduction is padded with zeros")
+        raise IntroductionError("the padding of an introduction must be zero")
     try:
         return _DECODER.decode(data[start : start + length])
     except MessageDecodeError as error:
@@ -114,14 +114,16 @@ def stranger_notice(hello: bytes) -> bytes:
     """
     is_long_enough = HELLO_HEADER_BYTES + EPHEMERAL_BYTES < len(hello) <= HANDSHAKE_BYTES_MAX
     if not is_long_enough or (hello[0] == WIRE_VERSION and len(hello) != HELLO_BYTES):
-        raise IntroductionError("no hello")
+        raise IntroductionError("not a valid handshake request (hello)")
     return bytes((WIRE_VERSION, STRANGER)) + ephemeral_of_hello(hello)
 
 
 def ephemeral_of_notice(data: bytes) -> bytes:
     """The ephemeral key of the hello that a notice answers. Raises IntroductionError: wrong length."""
     if len(data) != STRANGER_BYTES:
-        raise IntroductionError(f"a stranger notice has {STRANGER_BYTES} bytes, not {len(data)}")
+        raise IntroductionError(
+            f"an unknown-gateway notice must have {STRANGER_BYTES} bytes, not {len(data)}"
+        )
     return data[2:]
 
 

@@ -22,5 +22,7 @@ class KeyPair(msgspec.Struct, frozen=True):
     def from_private(cls, private: bytes) -> KeyPair:
         """Raises CallerError if `private` is not 32 bytes."""
         if len(private) != PRIVATE_KEY_BYTES:
-            raise CallerError(f"an X25519 private key has {PRIVATE_KEY_BYTES} bytes, not {len(private)}")
+            raise CallerError(
+                f"an X25519 private key must have {PRIVATE_KEY_BYTES} bytes, not {len(private)}"
+            )
         return cls(Secret(private), bindings.crypto_scalarmult_base(private))

@@ -75,12 +75,15 @@ class Keyring:
 
     def __init__(self, *, keys: GatewayKeys, identity: Identity, trust: TrustList, unix_s: int) -> None:
         if (identity.signing_key, identity.exchange_key) != (keys.signing.public, keys.exchange.public):
-            raise CallerError(f"the identity of {identity.name} was issued for another private key")
+            raise CallerError(
+                f"the mesh identity of {identity.name} was issued for another private key; install the "
+                "matching key, or request a new identity"
+            )
         self.calendar = Calendar(unix_s, earliest_s=identity.not_before_s, latest_s=identity.not_after_s)
         refusal = trust.refusal(identity, now_s=self.calendar.now_s)
         if refusal is not None:
             raise CallerError(
-                f"the identity of {identity.name} does not count here: {refusal.value}; {refusal.remedy}"
+                f"the mesh identity of {identity.name} is not valid ({refusal.value}); {refusal.remedy}"
             )
         self.own = identity
         self._identity = encode(identity)
@@ -125,7 +128,7 @@ class Keyring:
         try:
             return self._peers[name]
         except KeyError:
-            raise UnknownGatewayError(f"the identity of {name} is not known") from None
+            raise UnknownGatewayError(f"the mesh identity of {name} is not known") from None
 
     def peer_of_hint(self, hint: bytes) -> Peer | None:
         """The peer whose handshakes carry this hint."""

@@ -73,19 +73,19 @@ def _reduced(value: Any, level: int) -> Any:
     if isinstance(value, (tuple, list)):
         return [_reduced(item, level) for item in value]
     if isinstance(value, Enum) and getattr(value, "new_at", OLDEST_LEVEL) > level:
-        raise NotAtLevelError(f"{type(value).__name__}.{value.name} is not known at level {level}")
+        raise NotAtLevelError(f"{type(value).__name__}.{value.name} does not exist at protocol level {level}")
     return value
 
 
 def _reduced_struct(value: msgspec.Struct, level: int) -> list[Any]:
     kind = type(value)
     if not exists_at(kind, level):
-        raise NotAtLevelError(f"{kind.__name__} is not known at level {level}")
+        raise NotAtLevelError(f"{kind.__name__} does not exist at protocol level {level}")
     fields = msgspec.structs.fields(kind)
     count = _fields_at(kind, level)
     for field in fields[count:]:
         if getattr(value, field.name) != field.default and field.name not in kind.__dict__.get("HINTS", ()):
-            raise NotAtLevelError(f"{kind.__name__}.{field.name} is not known at level {level}")
+            raise NotAtLevelError(f"{kind.__name__}.{field.name} does not exist at protocol level {level}")
     tag = kind.__struct_config__.tag
     reduced = [_reduced(getattr(value, field.name), level) for field in fields[:count]]
     return reduced if tag is None else [tag, *reduced]

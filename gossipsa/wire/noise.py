@@ -122,7 +122,7 @@ def open_sealed(key: bytes, number: int, sealed: bytes, *, associated: bytes = b
     try:
         return bindings.crypto_aead_chacha20poly1305_ietf_decrypt(sealed, associated, nonce(number), key)
     except CryptoError:
-        raise NoiseError("not sealed with this key") from None
+        raise NoiseError("authentication failed") from None
 
 
 def nonce(number: int) -> bytes:

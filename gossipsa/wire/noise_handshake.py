@@ -144,7 +144,9 @@ def open_hello(data: bytes, parties: Parties) -> HeardNoiseHello:
 def _check_length(data: bytes) -> None:
     least = HELLO_HEADER_BYTES + EPHEMERAL_BYTES + noise.TAG_BYTES
     if not least <= len(data) <= HANDSHAKE_BYTES_MAX:
-        raise HandshakeError(f"a handshake has {least} to {HANDSHAKE_BYTES_MAX} bytes, not {len(data)}")
+        raise HandshakeError(
+            f"a handshake message must have {least} to {HANDSHAKE_BYTES_MAX} bytes, not {len(data)}"
+        )
 
 
 def _write(greeting: Greeting) -> bytes:

@@ -69,7 +69,9 @@ class OldHello(msgspec.Struct, frozen=True):
 
     def accept(self, welcome: bytes) -> Agreement:
         if len(welcome) != WELCOME_BYTES:
-            raise HandshakeError(f"a welcome has {WELCOME_BYTES} bytes, not {len(welcome)}")
+            raise HandshakeError(
+                f"a handshake response (welcome) must have {WELCOME_BYTES} bytes, not {len(welcome)}"
+            )
         header, sealed = _halves(welcome, WELCOME_HEADER_BYTES)
         peer_ephemeral = header[-EPHEMERAL_BYTES:]
         chain = _mix(
@@ -119,7 +121,7 @@ def make_hello(
 def open_hello(data: bytes, parties: Parties) -> HeardOldHello:
     """See `handshake.Handshake`."""
     if len(data) != HELLO_BYTES:
-        raise HandshakeError(f"a hello has {HELLO_BYTES} bytes, not {len(data)}")
+        raise HandshakeError(f"a handshake request (hello) must have {HELLO_BYTES} bytes, not {len(data)}")
     own, peer_public = parties.own, parties.peer_public
     header, sealed = _halves(data, HELLO_HEADER_BYTES)
     peer_ephemeral = header[-EPHEMERAL_BYTES:]
@@ -158,7 +160,7 @@ def _open(key: bytes, associated: bytes, sealed: bytes) -> bytes:
     try:
         return bindings.crypto_aead_xchacha20poly1305_ietf_decrypt(sealed, associated, _ZERO_NONCE, key)
     except CryptoError:
-        raise HandshakeError("not sealed with the keys of the gateway that it names") from None
+        raise HandshakeError("authentication failed for the gateway that the message names") from None
 
 
 def _start_chain(

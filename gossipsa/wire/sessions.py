@@ -140,7 +140,9 @@ class Sessions:
         data = encoded(payload, conversation.level)
         longest = DATAGRAM_PAYLOAD_BYTES_MAX if channel is Channel.DATAGRAM else FRAME_PAYLOAD_BYTES_MAX
         if len(data) > longest:
-            raise MessageTooLongError(f"{len(data)} bytes do not fit a {channel.name.lower()}")
+            raise MessageTooLongError(
+                f"a message of {len(data)} bytes is too long for a {channel.name.lower()}"
+            )
         session = conversation.newest(now_ns)
         if session is None:
             self._enqueue(conversation, Waiting(channel, payload, len(data)))

@@ -39,7 +39,7 @@ class SigningKey(msgspec.Struct, frozen=True):
     def from_seed(cls, seed: bytes) -> SigningKey:
         """Raises CallerError if the seed is not 32 bytes."""
         if len(seed) != SIGNING_KEY_BYTES:
-            raise CallerError(f"an Ed25519 seed has {SIGNING_KEY_BYTES} bytes, not {len(seed)}")
+            raise CallerError(f"an Ed25519 seed must have {SIGNING_KEY_BYTES} bytes, not {len(seed)}")
         public, secret = bindings.crypto_sign_seed_keypair(seed)
         return cls(Secret(secret), public)
 

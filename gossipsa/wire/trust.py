@@ -63,14 +63,14 @@ class Refusal(Enum):
 
 
 _REMEDIES = {
-    Refusal.OTHER_MESH: "identity and trust list are of two meshes: take both from one authority",
+    Refusal.OTHER_MESH: "identity and trust list are for different meshes: get both from one authority",
     Refusal.UNKNOWN_AUTHORITY: (
-        "copy the authority's present trust list to this gateway; if that does not help, the identity's "
-        "authority was retired: have another identity issued"
+        "copy the authority's current trust list to this gateway. If that does not help, the authority "
+        "that signed the identity was retired: request a new identity"
     ),
-    Refusal.REVOKED: "have another identity issued; if the key may be stolen, for a new key",
-    Refusal.NOT_YET_VALID: "set the clock of this host",
-    Refusal.EXPIRED: "have another identity issued",
+    Refusal.REVOKED: "request a new identity, with a new private key if the old one may have been stolen",
+    Refusal.NOT_YET_VALID: "synchronise this host's clock (NTP)",
+    Refusal.EXPIRED: "renew it with `gossipsa authority renew`, or request a new identity",
 }
 
 
@@ -111,10 +111,10 @@ class TrustList(Value, frozen=True):
     def __post_init__(self) -> None:
         names = [entry.name for entry in self.revoked_names]
         if not all(is_printable(text) for text in (self.mesh, *names)):
-            raise ValueError("mesh and names must be printable, without blanks at the ends")
+            raise ValueError("mesh and gateway names must be printable, without leading or trailing spaces")
         for entries in (self.authorities, self.revoked_serials, names):
             if len(set(entries)) != len(entries):
-                raise ValueError("something stands twice in the trust list")
+                raise ValueError("the trust list has a duplicate entry")
 
     def refusal(self, identity: Identity, *, now_s: int) -> Refusal | None:
         """Why an identity with a genuine signature does not count; None if it does."""
@@ -175,17 +175,17 @@ def decode_trust_list(data: bytes) -> TrustList:
         TrustError: malformed, too long, or not signed so.
     """
     if len(data) > TRUST_LIST_BYTES_MAX:
-        raise TrustError(f"a trust list has at most {TRUST_LIST_BYTES_MAX} bytes, not {len(data)}")
+        raise TrustError(f"a trust list must have at most {TRUST_LIST_BYTES_MAX} bytes, not {len(data)}")
     try:
         trust = _DECODER.decode(data)
     except MessageDecodeError as error:
-        raise TrustError(f"no trust list: {error}") from None
+        raise TrustError(f"invalid trust list: {error}") from None
     if encode(trust) != data:
-        raise TrustError("no trust list: not in its shortest form")
+        raise TrustError("invalid trust list: the encoding is not canonical")
     if trust.signer not in trust.authorities:
-        raise TrustError("the trust list is not signed by an authority that it trusts")
+        raise TrustError("the trust list is not signed by one of its own authorities")
     if not is_signed(trust.signer, Domain.TRUST_LIST, _statement(trust), trust.signature):
-        raise TrustError("the trust list's signature is not that of its signer")
+        raise TrustError("the trust list's signature is invalid")
     return trust
 
 
@@ -196,11 +196,11 @@ def sign_trust_list(unsigned: TrustList, authority: SigningKey) -> TrustList:
         TrustError: the authority does not stand in it, or it gets longer than TRUST_LIST_BYTES_MAX.
     """
     if authority.public not in unsigned.authorities:
-        raise TrustError("only an authority that the list trusts can sign it")
+        raise TrustError("only an authority that is in the trust list can sign it")
     named = msgspec.structs.replace(unsigned, signer=authority.public)
     signed = msgspec.structs.replace(named, signature=authority.sign(Domain.TRUST_LIST, _statement(named)))
     if len(encode(signed)) > TRUST_LIST_BYTES_MAX:
-        raise TrustError(f"the trust list gets longer than {TRUST_LIST_BYTES_MAX} bytes")
+        raise TrustError(f"the trust list would exceed {TRUST_LIST_BYTES_MAX} bytes")
     return signed
 
 

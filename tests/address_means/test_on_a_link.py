@@ -107,7 +107,7 @@ async def test_inside_an_address_that_cannot_be_announced_is_removed(link, host)
 
 @inside
 async def test_inside_an_address_of_no_network_here_needs_an_interface(link, host):
-    with pytest.raises(KernelError, match="name it in"):
+    with pytest.raises(KernelError, match=r"set `\[addresses\] interface`"):
         await Lan(host, interface="").take(ip_address("198.51.100.1"), EPOCH)
     with pytest.raises(KernelError, match="no interface"):
         await Lan(host, interface="nowhere").take(SERVICE, EPOCH)
@@ -167,7 +167,7 @@ async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_repo
     with pytest.raises(CommandFailedError, match="exit status 7: no such address"):
         await command("echo no such address >&2; exit 7").take(SERVICE, EPOCH)
     assert str(SERVICE) not in ip("address")
-    with trio.fail_after(3), pytest.raises(CommandFailedError, match=r"longer than 0\.2 s"):
+    with trio.fail_after(3), pytest.raises(CommandFailedError, match=r"timed out after 0\.2 s"):
         await command("sleep 60 & sleep 60", timeout_s=0.2).take(SERVICE, EPOCH)
     with pytest.raises(CommandFailedError, match="No such file"):
         await command("", command=("/nowhere/program",)).take(SERVICE, EPOCH)

@@ -49,4 +49,4 @@ def test_process_without_the_right_says_so() -> None:
     without = ["setpriv", "--bounding-set=-all", "--inh-caps=-all", sys.executable, "-c", REFUSED]
     done = subprocess.run(without, cwd=REPOSITORY, capture_output=True, check=True, text=True)
     assert "does not answer" in done.stdout
-    assert "cannot give up privileges" in done.stderr
+    assert "cannot drop privileges" in done.stderr

@@ -32,7 +32,8 @@ async def test_each_client_is_answered_for_by_whoever_refuses_it_first() -> None
     assert dict(checked.reasons) == {
         fit: "",
         unfit: "no-connection: nobody knows it",
-        wide: "selectors: its traffic selectors are everything to everything",
+        wide: "selectors: both traffic selectors cover all addresses, so the client's traffic cannot be "
+        "blocked separately during a takeover; narrow local_ts or remote_ts",
     }
 
 

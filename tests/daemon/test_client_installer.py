@@ -434,7 +434,7 @@ async def test_nothing_of_a_live_connection_is_touched_for_an_old_record() -> No
 
     (refused,) = await bench.installer.install([install_of(old, of_old)])
     assert isinstance(refused, ClientFailed)
-    assert refused.reason == "in-use: another connection here has 10.50.0.0/16"
+    assert refused.reason == "in-use: another connection on this gateway uses 10.50.0.0/16"
     assert bench.kernel.calls == []
 
     await bench.remove(remove_of(old, of_old))

@@ -188,4 +188,4 @@ def test_address_that_is_not_there_yet_is_no_fault_of_the_configuration(files: G
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
     assert done.returncode == EXIT_FAILED
-    assert "this host does not have the address 192.0.2.1, or not yet" in done.stderr
+    assert "this host does not have the address 192.0.2.1; bring its interface up" in done.stderr

@@ -204,7 +204,7 @@ async def test_frame_that_drips_in_is_not_waited_for() -> None:
     assert counts[Count.STREAMS_BROKEN] == 1
     assert counts[Count.FRAMES_RECEIVED] == 0
     assert [report.event for report in reports] == ["stream-timeout"]
-    assert reports[0].detail.endswith(": unfinished frame")
+    assert reports[0].detail.endswith(": incomplete frame")
 
 
 async def _drip(stream: trio.SocketStream, data: bytes) -> None:

@@ -50,7 +50,7 @@ def test_process_that_cannot_start_takes_nobodys_place(
     with running(files, supervisor) as daemon:
         change(files, "[gateway]", "[gateway]\ncapacities = 3")
         assert main(["restart", "--config", str(files.configuration)]) == EXIT_FAILED
-        assert f"ended with status {EXIT_CONFIGURATION}" in capsys.readouterr().err
+        assert f"exited with status {EXIT_CONFIGURATION}" in capsys.readouterr().err
         assert "capacities: is no setting" in files.log.read_text()
         assert daemon.poll() is None
         assert "daemon-stopping" not in events(files.events)
@@ -68,7 +68,7 @@ def test_first_process_of_a_container_is_not_replaced(
     try:
         supervisor.wait_for("READY=1")
         assert main(["restart", "--config", str(files.configuration)]) == EXIT_FAILED
-        assert "restart it there" in capsys.readouterr().err
+        assert "Restart it through the supervisor" in capsys.readouterr().err
         assert main(["status", "--config", str(files.configuration)]) == 0
     finally:
         container.kill()

@@ -102,12 +102,12 @@ def test_each_fault_is_told_with_its_remedy(facts: dict[str, object], check: Che
         (
             "segment_count",
             "1",
-            "segment_count is 1, and ike.segment_count of gossipsa.toml says 16",
+            "segment_count is 1, but ike.segment_count in gossipsa.toml is 16",
         ),
-        ("local", "127.0.0.9", "ike.ha_remote of gossipsa.toml says 127.0.0.2"),
+        ("local", "127.0.0.9", "ike.ha_remote in gossipsa.toml is 127.0.0.2"),
         ("remote", "192.0.2.2", "synchronises with another node"),
         ("fifo_interface", "yes", "fifo_interface is on"),
-        ("pools.p", "10.99.1.0/24", "charon leases from 10.99.1.0/24, which gossipsa does not know"),
+        ("pools.p", "10.99.1.0/24", "charon leases from 10.99.1.0/24, which is missing from gossipsa's"),
     ],
 )
 def test_both_ends_of_the_link_have_to_agree(name: str, value: str, cause: str) -> None:

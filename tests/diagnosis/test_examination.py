@@ -195,7 +195,7 @@ def test_other_ports_and_a_site_without_its_route(tmp_path: Path) -> None:
         ip("route add 10.2.0.0/24 via 192.0.2.254 src 10.1.0.1\n")
         right = examined_in(inside, configured(tmp_path, "port = 4501"))
     assert "site/net: because of install_routes = no" in causes(wrong, Check.CONNECTIONS)
-    assert "port_nat_t is 4501, and ike.port of gossipsa.toml is 4500" in causes(wrong, Check.PORTS)
+    assert "port_nat_t is 4501, but ike.port in gossipsa.toml is 4500" in causes(wrong, Check.PORTS)
     assert not causes(right, Check.CONNECTIONS)
     assert "500" not in causes(right, Check.PORTS)
     assert "501" not in causes(right, Check.PORTS)

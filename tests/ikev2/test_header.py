@@ -55,7 +55,7 @@ def test_garbage_is_refused_as_a_message(data: bytes) -> None:
     ("change", "said"),
     [
         (lambda data: data[:-1], "shorter"),
-        (lambda data: data + b"\0", "29 bytes says that it has 28"),
+        (lambda data: data + b"\0", "29 bytes, but its header says 28"),
         (lambda data: data[:17] + b"\x10" + data[18:], "major version 1"),
         (lambda data: data[:17] + b"\x30" + data[18:], "major version 3"),
     ],

@@ -59,15 +59,15 @@ def test_daemon_goes_on_if_the_other_release_cannot(files: GatewayFiles, tmp_pat
         with files.configuration.open("a") as configuration:
             configuration.write("\n[metrics]\n")
         told = restart(files, FIRST.program).stderr
-        assert "the new process ended with status 78" in told
+        assert "the new process exited with status 78" in told
         assert "metrics" in files.log.read_text()
 
-        assert "its first line does not name the Python" in restart(files, Path("/bin/true")).stderr
+        assert "(#!) does not name a Python" in restart(files, Path("/bin/true")).stderr
         assert "No such file" in restart(files, tmp_path / "absent").stderr
         assert listening_process(files.admin_socket) == daemon.pid
 
 
 async def test_nobody_goes_back_to_what_the_mesh_refuses(tmp_path: Path) -> None:
     successor = Successor(tmp_path / "gossipsa.toml", {}, refuses_first=lambda: True)
-    with pytest.raises(SuccessionError, match="was ended"):
+    with pytest.raises(SuccessionError, match="cannot downgrade to version"):
         await successor.start(FIRST.program)

@@ -25,7 +25,7 @@ def run(schedule: str, seed: int) -> Cluster:
 
 
 def was_reinstalled(cluster: Cluster) -> bool:
-    return any("is reinstalled" in note.text for note in cluster.trace.notes)
+    return any("is being reinstalled" in note.text for note in cluster.trace.notes)
 
 
 def test_client_survives_the_death_of_the_gateway_to_which_its_address_was_passed() -> None:

@@ -32,8 +32,8 @@ def said(outcome: Outcome, event: str) -> set[tuple[str, str]]:
 @pytest.mark.parametrize(
     ("traffic", "duration_s", "closed"),
     [
-        (DATAGRAM_TRAFFIC, 15, "datagrams to it, datagrams from it"),
-        (STREAM_TRAFFIC, 30, "stream"),
+        (DATAGRAM_TRAFFIC, 15, "outgoing UDP, incoming UDP"),
+        (STREAM_TRAFFIC, 30, "TCP"),
     ],
     ids=["datagrams", "streams"],
 )
@@ -44,7 +44,7 @@ def test_filtered_transport_is_said_by_both_sides_and_fails_nobody(
     others = set(outcome.cluster.hosts) - {victim}
     told = said(outcome, "gateway-half-dead")
     # Those that share state with it know for certain; the others try each stream by chance.
-    assert any((other, f"{victim} closed: {closed}") in told for other in others)
+    assert any((other, f"{victim} blocked: {closed}") in told for other in others)
     assert any(node == victim for node, _ in told)
     assert all(victim in (node, text.split(" ", 1)[0]) for node, text in told)
     assert said(outcome, "gateway-failed") == set()

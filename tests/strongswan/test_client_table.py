@@ -511,7 +511,7 @@ def test_the_keys_after_a_ppk_are_known_from_the_first_rekey_on() -> None:
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        (lambda name, value: None if name is Attribute.ALG_ENCR else value, "is of AH"),
+        (lambda name, value: None if name is Attribute.ALG_ENCR else value, "uses AH instead of ESP"),
         (lambda name, value: 6 if name is Attribute.IPSEC_MODE else value, "is in IP-TFS mode"),
     ],
 )

@@ -548,10 +548,11 @@ async def test_one_client_that_cannot_be_imported_does_not_stop_the_others(
         )
         assert [None if answer is None else str(answer) for answer in answers] == [
             "no-connection: charon has no connection named 'nobody'; "
-            "load one with the name that it has at the client's gateway",
-            "no-child: connection 'rw' of charon has no child named 'nowhere'; "
-            "load one with the name that it has at the client's gateway",
-            "other: charon has no plugin for CHACHA20_POLY1305, which the IKE_SA uses",
+            "load it on the standby under the same name as on the owner",
+            "no-child: connection 'rw' has no child named 'nowhere'; "
+            "load it on the standby under the same name as on the owner",
+            "other: charon has no plugin for CHACHA20_POLY1305, which the IKE_SA uses; "
+            "load the same plugins on all gateways",
             None,
         ]
         assert all(isinstance(answer, CharonRefusedError | None) for answer in answers)
@@ -903,7 +904,7 @@ async def test_what_charon_had_no_room_for_is_sent_again(
                 listing=session.listing,
             )
         assert answers == (None,) * 30
-        assert "charon had no room for HA messages" in caplog.text
+        assert "charon's HA receive buffer was full" in caplog.text
         listed = await gateway.ike_sas()
         assert len(listed) == 31
         assert all(len(sa.children) == 1 for sa in listed)

@@ -80,16 +80,16 @@ def test_a_client_that_fits_is_no_trouble(state: ClientState) -> None:
     ("change", "reason"),
     [
         (ike(connection="sales"), "no-connection: charon has no connection named 'sales'"),
-        (child(name="voice"), "no-child: connection 'rw' of charon has no child named 'voice'"),
+        (child(name="voice"), "no-child: connection 'rw' has no child named 'voice'"),
         (ike(conditions=CONDITION_PPK), "ppk: "),
         (ike(encryption=20, integrity=None), "other: charon has no plugin for AES_GCM_16"),
-        (ike(prf=99), "other: gossipsa cannot compute with"),
-        (child(ipcomp=2), "other: CHILD_SA is compressed"),
-        (child(mode=IpsecMode.BEET), "other: CHILD_SA is in beet mode"),
+        (ike(prf=99), "other: gossipsa does not support the algorithms"),
+        (child(ipcomp=2), "other: the CHILD_SA uses IPComp"),
+        (child(mode=IpsecMode.BEET), "other: the CHILD_SA is in beet mode"),
         (child(local_selectors=(selector("10.0.0.0", "10.0.0.9"),)), "other: local_ts of child 'net'"),
         (
             child(local_selectors=(selector("192.168.7.0", "192.168.7.255"),) * 130),
-            "too-long: client needs an HA message of ",
+            "too-long: the client needs an HA message of ",
         ),
     ],
 )
@@ -130,7 +130,7 @@ def test_selectors_that_follow_the_gateway_name_its_own_address(
     if is_taken:
         check_client(changed, follows)
     else:
-        with pytest.raises(CharonRefusedError, match="names the address of the client's gateway"):
+        with pytest.raises(CharonRefusedError, match="selector is the owner's address"):
             check_client(changed, follows)
 
 

@@ -258,7 +258,7 @@ def test_charon_of_another_user_is_told_with_the_remedy(tmp_path: Path) -> None:
         command = [sys.executable, "-c", connect]
         refused = subprocess.run([*limited, *command], capture_output=True, text=True, check=False)
         let_in = subprocess.run([*limited, "--groups", "1235", *command], check=False)
-    assert "Permission denied; charon has another user than root" in refused.stderr
+    assert "Permission denied; if charon runs as a user other than root" in refused.stderr
     assert let_in.returncode == 0
 
 
@@ -288,7 +288,7 @@ async def test_commands_go_on_after_a_connection_was_closed(tmp_path: Path) -> N
 
 
 async def test_no_socket_means_no_charon(tmp_path: Path) -> None:
-    with pytest.raises(CharonUnavailableError, match="no VICI"):
+    with pytest.raises(CharonUnavailableError, match="cannot connect to the VICI socket"):
         await ViciConnection.connect(tmp_path / "none", timeout_ns=TIMEOUT_NS)
 
 

@@ -84,4 +84,4 @@ def test_clients_that_cannot_be_taken_over_here_are_told_of_together() -> None:
         if isinstance(effect, Report) and effect.event == "clients-left-behind"
     )
     assert report.count == 2
-    assert "2 whose child other gateways do not have" in report.detail
+    assert "2 whose child configuration is missing on the standbys" in report.detail

@@ -80,7 +80,7 @@ def test_an_identity_has_one_form_only() -> None:
     # The name "a" as a MessagePack str 8 in place of a fixstr: the same value, other bytes.
     longer = data.replace(b"\xa1a", b"\xd9\x01a", 1)
     assert longer != data
-    with pytest.raises(IdentityError, match="shortest form"):
+    with pytest.raises(IdentityError, match="not canonical"):
         decode_identity(longer)
 
 

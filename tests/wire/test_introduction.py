@@ -69,7 +69,7 @@ def test_nothing_hides_in_the_padding() -> None:
         nonce=bytes(8), trust_version=1, identity=b"", endpoint=ENDPOINT, signature=bytes(64)
     )
     data = encode_introduction(INTRODUCTION, introduction)
-    with pytest.raises(IntroductionError, match="padded"):
+    with pytest.raises(IntroductionError, match="padding"):
         decode_introduction(data[:-1] + b"x")
 
 

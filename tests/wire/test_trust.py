@@ -61,7 +61,7 @@ def test_list_signed_by_an_authority_that_it_does_not_trust_is_refused() -> None
     with pytest.raises(TrustError):
         sign_trust_list(TRUST, STRANGER)
     forged = msgspec.structs.replace(TRUST, signer=STRANGER.public)
-    with pytest.raises(TrustError, match="not signed by an authority that it trusts"):
+    with pytest.raises(TrustError, match="not signed by one of its own authorities"):
         decode_trust_list(encode(forged))
 
 

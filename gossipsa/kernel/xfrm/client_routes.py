@@ -52,8 +52,13 @@ class ClientRoutes:
         for way in await self._ways(routes):
             if isinstance(way, TunnelInterface) and way.interface_id not in (0, *interface_ids):
                 # There is an interface for each client, or it has just been made.
-                reason = f"no-interface: traffic by if_id {way.interface_id} was not held back"
-                answers.append(KernelError(f"{reason}; name it in kernel.interface_ids", errno=errno.ENODEV))
+                reason = (
+                    f"no-interface: traffic through if_id {way.interface_id} was not blocked during the "
+                    "takeover"
+                )
+                answers.append(
+                    KernelError(f"{reason}; add the if_id to kernel.interface_ids", errno=errno.ENODEV)
+                )
             else:
                 answers.append(way if isinstance(way, KernelError) else None)
         return tuple(answers)
@@ -66,7 +71,10 @@ class ClientRoutes:
             own = None if route.is_leased else overlaps.get(route.destination)
             if own is not None:
                 # Whoever is there would be cut off, the gateway itself perhaps.
-                reason = f"no route to {route.destination}, which overlaps {own} of this gateway"
+                reason = (
+                    f"refusing to add a route to {route.destination}, which overlaps this gateway's own "
+                    f"network {own}"
+                )
                 ways[index] = KernelError(reason, errno=errno.EEXIST)
         answers: list[Answer] = [way if isinstance(way, KernelError) else None for way in ways]
         sources = {
@@ -81,7 +89,10 @@ class ClientRoutes:
         }
         for index, (route, way) in enumerate(zip(routes, ways, strict=True)):
             if way is None and network_of(route.destination) in unguarded:
-                answers[index] = KernelError(f"cannot guard {route.destination}", errno=errno.ENOBUFS)
+                answers[index] = KernelError(
+                    f"cannot add the policy that blocks unencrypted traffic to {route.destination}",
+                    errno=errno.ENOBUFS,
+                )
         possible = [index for index, answer in enumerate(answers) if answer is None]
         added = await self._routes.add(
             [routes[index] for index in possible],
@@ -128,7 +139,7 @@ class ClientRoutes:
             own = [carriers[carrier] for carrier in route.carriers if carrier in carriers]
             try:
                 if route.carriers and not own:
-                    raise NoInterfaceError("its SAs are not here")
+                    raise NoInterfaceError("the client's SAs are not in the kernel")
                 ways.append(interface_for(own, interfaces))
             except NoInterfaceError as error:
                 ways.append(KernelError(f"no-interface: {route.destination}: {error}", errno=errno.ENODEV))

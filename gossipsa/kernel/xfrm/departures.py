@@ -85,7 +85,10 @@ class Departures:
                 [encode_block(selector, priority=LAST_PRIORITY, interface_id=0) for selector in selectors]
             )
         return await execute_groups(
-            self._xfrm, messages, lambda index: f"guard {networks[index]}", done=(errno.EEXIST,)
+            self._xfrm,
+            messages,
+            lambda index: f"cannot block unencrypted traffic to {networks[index]}",
+            done=(errno.EEXIST,),
         )
 
     async def end_old(self, *, now_s: float) -> None:

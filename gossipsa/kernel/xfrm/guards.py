@@ -57,7 +57,10 @@ class Guards:
             )
         networks = list(sources)
         return await execute_groups(
-            self._requests, messages, lambda index: f"guard {networks[index]}", done=(errno.EEXIST,)
+            self._requests,
+            messages,
+            lambda index: f"cannot block unencrypted traffic to {networks[index]}",
+            done=(errno.EEXIST,),
         )
 
     async def delete(self, networks: Sequence[Network]) -> tuple[Answer, ...]:
@@ -69,6 +72,6 @@ class Guards:
         return await execute_groups(
             self._requests,
             messages,
-            lambda index: f"end the guard of {networks[index]}",
+            lambda index: f"cannot remove the block policy for {networks[index]}",
             done=(errno.ENOENT, errno.ESRCH),
         )

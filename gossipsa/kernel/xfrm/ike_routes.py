@@ -59,7 +59,7 @@ class IkeRoutes:
             return {}
         messages = [encode_route(TableRoute(self._table, network), present=False) for network in networks]
         return {
-            network: refusal.to_error(f"delete the route to {network} in table {self._table}")
+            network: refusal.to_error(f"cannot delete the route to {network} in table {self._table}")
             for network, refusal in zip(networks, await self._requests.execute(messages), strict=True)
             if refusal is not None and refusal.errno not in (errno.ESRCH, errno.ENOENT)
         }

@@ -145,7 +145,10 @@ class IkeSockets:
         family = socket.AF_INET if destination.address.version == 4 else socket.AF_INET6
         raw = self._sockets.get(family)
         if raw is None:
-            raise KernelError(f"no raw socket for {destination}", errno=errno.EAFNOSUPPORT)
+            raise KernelError(
+                f"cannot send IKE to {destination}: there is no raw socket for its address family",
+                errno=errno.EAFNOSUPPORT,
+            )
         payload = NON_ESP_MARKER + data if source.port == self._nat_port else data
         try:
             datagram = build_datagram(source, destination, payload)
@@ -232,7 +235,7 @@ def decode_ipv6(
             destination = unpack_address(value[:16], socket.AF_INET6)
             break
     else:
-        raise UdpHeaderError("datagram without its destination")
+        raise UdpHeaderError("UDP datagram has no destination address")
     source_port, destination_port, payload = read_datagram(datagram)
     packed_source = socket.inet_pton(socket.AF_INET6, source.partition("%")[0])
     return IkeDatagram(

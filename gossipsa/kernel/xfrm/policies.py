@@ -116,7 +116,7 @@ class Policies:
             ]
             async for block in paced(blocks)
         ]
-        return await self._execute(messages, blocks, "block", done=(errno.EEXIST,))
+        return await self._execute(messages, blocks, "cannot block traffic to", done=(errno.EEXIST,))
 
     async def unblock(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         messages = [
@@ -127,7 +127,9 @@ class Policies:
             ]
             async for block in paced(blocks)
         ]
-        return await self._execute(messages, blocks, "unblock", done=(errno.ENOENT, errno.ESRCH))
+        return await self._execute(
+            messages, blocks, "cannot unblock traffic to", done=(errno.ENOENT, errno.ESRCH)
+        )
 
     def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:
         for selector in block.destinations:
@@ -160,7 +162,7 @@ class Policies:
         ]
         messages = [list(map(encode_delete, group)) async for group in paced(records)]
         answers = await self._execute(
-            messages, towards, "delete policies of", done=(errno.ENOENT, errno.ESRCH)
+            messages, towards, "cannot delete the policies for", done=(errno.ENOENT, errno.ESRCH)
         )
         for group, answer in zip(records, answers, strict=True):
             for record in group if answer is None else ():
@@ -305,7 +307,7 @@ def decode_policy_record(buffer: bytes | bytearray | memoryview, start: int, end
 
 def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord:
     if end - start < _INFO_BYTES:
-        raise NetlinkFormatError("policy of a dump is truncated")
+        raise NetlinkFormatError("policy in a netlink dump is truncated")
     info = UserPolicyInfo(*UserPolicyInfoField.layout.unpack_from(buffer, start))
     selector = Selector(*SELECTOR.unpack(info.selector))
     width = 32 if selector.family == family_of(ipaddress.IPv4Address(0)) else 128

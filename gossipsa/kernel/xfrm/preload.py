@@ -78,7 +78,10 @@ def _preload(ciphers: tuple[Cipher, ...]) -> tuple[Cipher, ...]:
     except OSError as error:
         raise Refusal(error.errno or errno.ETIMEDOUT, "").to_error("cannot load ciphers") from error
     if len(missing) == len(ciphers) and last_refusal is not None:
-        raise last_refusal.to_error("this kernel takes no ESP SA of any cipher")
+        raise last_refusal.to_error(
+            "the kernel refused ESP SAs with every cipher (are the modules xfrm_user, esp4 and esp6 "
+            "available?)"
+        )
     return tuple(missing)
 
 

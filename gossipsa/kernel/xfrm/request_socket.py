@@ -115,7 +115,7 @@ def _open(protocol: int, receive_buffer_bytes: int, groups: Sequence[int]) -> so
     try:
         plain = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
     except OSError as error:
-        hint = "; is the module xfrm_user there?" if protocol == NETLINK_XFRM else ""
+        hint = "; load the kernel module xfrm_user" if protocol == NETLINK_XFRM else ""
         raise KernelError(
             f"cannot open a netlink socket: {error.strerror}{hint}", errno=error.errno or 0
         ) from error
@@ -320,9 +320,16 @@ class RequestSocket(NetlinkSocket):
                         return None
                 await self._give_turn()
         except trio.TooSlowError:
-            return Refusal(errno.ETIMEDOUT, "the kernel does not answer; it may have done it or not")
+            return Refusal(
+                errno.ETIMEDOUT,
+                "the kernel did not answer in time; the request may or may not have taken effect",
+            )
         except OSError as error:
-            lost = "answers were lost; it may have done it or not" if error.errno == errno.ENOBUFS else ""
+            lost = (
+                "the kernel's answers were lost; the request may or may not have taken effect"
+                if error.errno == errno.ENOBUFS
+                else ""
+            )
             return Refusal(error.errno or errno.EIO, lost)
 
 

@@ -134,7 +134,7 @@ class Routes:
                 if refusal is None:
                     current[routes[index].destination] = metric
                 else:
-                    answers[index] = refusal.to_error(f"add route for {routes[index].destination}")
+                    answers[index] = refusal.to_error(f"cannot add the route to {routes[index].destination}")
             # The old route goes after the new one exists, so the routing daemon never withdraws the prefix.
             failures = await self._delete_except(current)
         return tuple(
@@ -165,7 +165,7 @@ class Routes:
         failures = {}
         for (destination, metric), refusal in zip(stale, refusals, strict=True):
             if refusal is not None and refusal.errno != errno.ESRCH:
-                failures[destination] = refusal.to_error(f"delete route for {destination}")
+                failures[destination] = refusal.to_error(f"cannot delete the route to {destination}")
                 continue
             installed[destination].discard(metric)
             if not installed[destination]:

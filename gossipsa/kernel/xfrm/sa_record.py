@@ -188,7 +188,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             packet_limit=packet_limit,
         )
     except struct.error as error:
-        raise NetlinkFormatError("SA of a dump is truncated") from error
+        raise NetlinkFormatError("SA in a netlink dump is truncated") from error
 
 
 def decode_sa_record(buffer: Buffer, start: int, end: int) -> SaRecord | None:
@@ -258,7 +258,7 @@ def decode_usersa_info(buffer: Buffer, start: int, end: int) -> UserSaInfo:
         NetlinkFormatError: truncated.
     """
     if end - start < _INFO_BYTES:
-        raise NetlinkFormatError("SA of a dump is truncated")
+        raise NetlinkFormatError("SA in a netlink dump is truncated")
     return UserSaInfo(*UserSaInfoField.layout.unpack_from(buffer, start))
 
 

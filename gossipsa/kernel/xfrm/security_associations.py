@@ -86,7 +86,9 @@ class SecurityAssociations:
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         async with self._changing:
             ids = [change.id for change in changes]
-            answers = list(await self._change(ids, changes, encode_numbers, "set numbers of"))
+            answers = list(
+                await self._change(ids, changes, encode_numbers, "cannot set the sequence numbers of")
+            )
             # Limits that count from the numbers before would end the SA, or let it go too far.
             moved = {
                 index: self._fences[change.id]
@@ -116,7 +118,7 @@ class SecurityAssociations:
         if not changes:
             return ()
         ids = [change.id for change in changes]
-        return await self._change(ids, changes, encode_one, "set packet limits of")
+        return await self._change(ids, changes, encode_one, "cannot set the packet limits of")
 
     async def renew_fences(self) -> float:
         """Give SAs back what they may still use: see segmentation.py.
@@ -155,13 +157,13 @@ class SecurityAssociations:
         def encode_one(sa: NewSa) -> bytearray:
             return encode_new_sa(sa, window_packets=self._window_packets, now_s=now_s)
 
-        answers = _Answers([f"add {describe(sa.id)}" for sa in sas])
+        answers = _Answers([f"cannot add {describe(sa.id)}" for sa in sas])
         async for index, sa in paced(enumerate(sas)):
             answers.try_to_encode(index, encode_one, sa)
         return await answers.execute(self._requests)
 
     async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        answers = _Answers([f"delete {describe(sa_id)}" for sa_id in ids])
+        answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
 
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
             """Returns those that were not found."""

@@ -40,8 +40,8 @@ def check_numbering(record: SaRecord) -> None:
     """
     if record.offload_flags is not None and record.offload_flags & _OFFLOAD_PACKET:
         raise KernelError(
-            "its network device numbers the packets itself, and cannot be kept to a range of numbers; "
-            "set `hw_offload` of the child to `crypto` or `no`",
+            "the SA uses packet offload, so the network device assigns its sequence numbers and gossipsa "
+            "cannot limit them; set the child's `hw_offload` to `crypto` or `no`",
             errno=errno.EOPNOTSUPP,
         )
 

@@ -100,14 +100,16 @@ def interface_for(
     for carrier in carriers:
         own = next((interface for interface in interfaces if interface.has(carrier)), None)
         if own is None and carrier.interface_id:
-            raise NoInterfaceError(f"no XFRM interface has the if_id {carrier.interface_id} of its SAs")
+            raise NoInterfaceError(
+                f"no XFRM interface has the if_id {carrier.interface_id} of the client's SAs"
+            )
         found[own] = None
     if len(found) > 1:
         names = ", ".join("none" if interface is None else interface.name for interface in found)
-        raise NoInterfaceError(f"its SAs belong to several interfaces ({names})")
+        raise NoInterfaceError(f"the client's SAs belong to several interfaces ({names})")
     interface = next(iter(found), None)
     if interface is not None and not interface.is_up:
-        raise NoInterfaceError(f"interface {interface.name}, to which its SAs belong, is down")
+        raise NoInterfaceError(f"interface {interface.name}, which the client's SAs use, is down")
     return interface
 
 

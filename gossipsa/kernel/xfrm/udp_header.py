@@ -25,7 +25,9 @@ def build_datagram(source: Endpoint, destination: Endpoint, payload: bytes) -> b
     """
     length = HEADER_BYTES + len(payload)
     if length > _DATAGRAM_BYTES_MAX or source.address.version != destination.address.version:
-        raise ValueError("no UDP datagram can hold this")
+        raise ValueError(
+            "cannot build a UDP datagram: the payload is too long, or the address families differ"
+        )
     blank = _HEADER.pack(source.port, destination.port, length, 0) + payload
     # RFC 768: a sum of zero is sent as ones, for zero means none; RFC 8200 section 8.1 alike.
     checksum = _checksum(source.address, destination.address, blank) or 0xFFFF

@@ -100,11 +100,11 @@ async def test_interface_that_is_down_or_missing_is_no_way(real_rig: XfrmRig, vt
     install("mark 42")
     run(f"ip link set {vti} down")
     (refused,) = await real_rig.kernel.check_routes([ROUTE])
-    assert str(refused) == "no-interface: 10.99.1.1: interface vti42, to which its SAs belong, is down"
+    assert str(refused) == "no-interface: 10.99.1.1: interface vti42, which the client's SAs use, is down"
     run("ip xfrm state flush; ip xfrm policy flush")
     install("if_id 7")
     (refused,) = await real_rig.kernel.check_routes([ROUTE])
-    assert str(refused) == "no-interface: 10.99.1.1: no XFRM interface has the if_id 7 of its SAs"
+    assert str(refused) == "no-interface: 10.99.1.1: no XFRM interface has the if_id 7 of the client's SAs"
     assert [str(answer) for answer in await real_rig.kernel.add_routes([ROUTE])] == [str(refused)]
     assert await real_rig.kernel.routes() == ()
 
@@ -152,7 +152,9 @@ async def test_networks_of_the_gateway_are_not_taken_from_it(real_policy_rig: Xf
     routes = [ClientRoute(each, CLIENT) for each in (*networks, neighbour)]
     answers = await real_policy_rig.kernel.add_routes(routes)
     assert [str(answer) for answer in answers] == [
-        f"no route to {route.destination}, which overlaps 10.1.0.0/24 of this gateway" for route in routes
+        f"refusing to add a route to {route.destination}, "
+        "which overlaps this gateway's own network 10.1.0.0/24"
+        for route in routes
     ]
     assert run("ip route") == before
     assert policies() == []

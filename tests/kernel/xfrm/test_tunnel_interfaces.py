@@ -84,9 +84,12 @@ def test_sas_belong_to_the_interface_that_finds_them(carriers: list[Carrier], na
 @pytest.mark.parametrize(
     ("carriers", "reason"),
     [
-        ([carrier(interface_id=9)], "no XFRM interface has the if_id 9 of its SAs"),
-        ([carrier(interface_id=8)], "interface ipsec8, to which its SAs belong, is down"),
-        ([carrier(interface_id=7), carrier()], "its SAs belong to several interfaces (ipsec7, none)"),
+        ([carrier(interface_id=9)], "no XFRM interface has the if_id 9 of the client's SAs"),
+        ([carrier(interface_id=8)], "interface ipsec8, which the client's SAs use, is down"),
+        (
+            [carrier(interface_id=7), carrier()],
+            "the client's SAs belong to several interfaces (ipsec7, none)",
+        ),
     ],
 )
 def test_sas_without_one_way_are_refused(carriers: list[Carrier], reason: str) -> None:

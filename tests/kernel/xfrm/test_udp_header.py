@@ -52,7 +52,7 @@ def test_known_datagram() -> None:
 
 
 def test_too_long_a_payload_is_refused() -> None:
-    with pytest.raises(ValueError, match="no UDP datagram"):
+    with pytest.raises(ValueError, match="cannot build a UDP datagram"):
         build_datagram(Endpoint(IPv4Address(1), 1), Endpoint(IPv4Address(2), 2), bytes(65528))
 
 
