@@ -1,6 +1,6 @@
-"""The installed package on existing gateways, set up by the manual, through two power cuts.
+"""The installed package on gateways that were set up by the manual, through two power cuts.
 
-`.ci/run` runs every deployment on the machine's own system, and `make lab` on both.
+`.ci/run` runs the deployments that are not `LONG` on the machine's own system, and `make lab` all on both.
 """
 
 import json
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import kernel, systems
-from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE
+from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE, SWITCH_OVER
 from tests.lab.acceptance.job import build_package, run_drill
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
 from tests.lab.debian_root import cache, locked
@@ -19,12 +19,13 @@ pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
 CUTS = ("first cut", "second cut")
+LONG = ("tutorial", "agent", "site")
 
 
 def _drill(deployment, system):
     name = f"{deployment}-{system}"
     marks = [pytest.mark.xdist_group(f"acceptance-{name}")]
-    if system != systems.own().name:
+    if system != systems.own().name or deployment in LONG:
         marks.append(pytest.mark.long)
     return pytest.param((deployment, system), id=name, marks=marks)
 
@@ -57,10 +58,16 @@ def found(request, package_for, tmp_path_factory):
     done = run_drill(deployment, system=system, package=package_for(system), results=results)
     assert done.exit_status == 0, f"logs are in {results}\n{done.console[-8000:]}"
     findings = json.loads((results / FINDINGS_FILE).read_text())
-    return {**findings, "api_delay_s": DEPLOYMENTS[deployment].api_delay_s}
+    return {
+        **findings,
+        "api_delay_s": DEPLOYMENTS[deployment].api_delay_s,
+        "had_clients": SWITCH_OVER in DEPLOYMENTS[deployment].sections(),
+    }
 
 
 def test_installing_and_joining_disturbs_no_client(found):
+    if not found["had_clients"]:
+        pytest.skip("the page begins with gateways that have no clients")
     assert found["sessions_kept_by_installation"]
     traffic = found["traffic"]["installation"]
     assert all(flow["sent"] > 10 for flow in traffic.values())
@@ -100,7 +107,8 @@ def test_no_two_clients_have_one_virtual_ip(found):
 
 
 def test_doctor_passes_only_once_clients_are_protected(found):
-    assert found["doctor"] == {"before the restart": 1, "first cut": 0, "second cut": 0}
+    before = {"before the restart": 1} if found["had_clients"] else {}
+    assert found["doctor"] == {**before, "first cut": 0, "second cut": 0}
 
 
 def test_a_local_user_cannot_bind_the_ha_port(found):

@@ -5,16 +5,14 @@ import subprocess
 
 import pytest
 
-from tests.lab.acceptance.drill import DEPLOYMENTS
-from tests.lab.acceptance.manual import Edit, File, read_page
+from tests.lab.acceptance.drill import DEPLOYMENTS, SWITCH_OVER
+from tests.lab.acceptance.manual import Edit, File
 
 
 def final_files(name):
     """Return the files of a deployment after all edits, by host and path."""
     deployment = DEPLOYMENTS[name]
-    page = read_page(
-        deployment.page, [each.name for each in deployment.gateways], skip=deployment.alternative
-    )
+    page = deployment.sections()
     files = {(each.name, "/etc/frr/daemons"): "bgpd=no\n" for each in deployment.gateways}
     for step in (step for steps in page.values() for step in steps):
         if isinstance(step, File):
@@ -25,11 +23,23 @@ def final_files(name):
 
 
 @pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_every_step_names_a_host_of_the_deployment(name):
+    deployment = DEPLOYMENTS[name]
+    hosts = {"authority", *(each.name for each in (*deployment.gateways, *deployment.page_users))}
+    assert {step.host for steps in deployment.sections().values() for step in steps} == hosts
+
+
+@pytest.mark.parametrize(
+    "name", [name for name in DEPLOYMENTS if SWITCH_OVER in DEPLOYMENTS[name].sections()]
+)
 def test_edits_remove_the_old_pool_on_every_gateway(name):
+    gateways = [each.name for each in DEPLOYMENTS[name].gateways]
     configurations = [
-        text for (_, path), text in final_files(name).items() if path.endswith(("swanctl.conf", "ipsec.conf"))
+        text
+        for (host, path), text in final_files(name).items()
+        if host in gateways and path.endswith(("swanctl.conf", "ipsec.conf"))
     ]
-    assert len(configurations) == len(DEPLOYMENTS[name].gateways)
+    assert len(configurations) == len(gateways)
     assert not any("addrs = 10." in text or "rightsourceip=10." in text for text in configurations)
 
 

@@ -1,14 +1,16 @@
 """Stock strongSwan clients, each on a host of its own behind one access router."""
 
 import dataclasses
+import shutil
+from collections.abc import Sequence
 from ipaddress import ip_network
 from pathlib import Path
 
-from tests.lab.acceptance.network import ip, shell
-from tests.lab.certificates import CertificateAuthority
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.network import Node, Port, ip, shell
 from tests.lab.client_kind import Authentication
 from tests.lab.strongswan import PLUGINS, PLUGINS_FOR, Charon, charon_settings
-from tests.lab.vici_client import Message, ViciError
+from tests.lab.vici_client import Message, ViciClient, ViciError
 
 ACCESS = "access"
 """The namespace of the clients' router."""
@@ -24,6 +26,7 @@ class User:
         server: the address it connects to before gossipsa is installed.
         later_server: the address it connects to afterwards, if the manual changes that.
         network: the network of a branch office.
+        ike, esp: its proposals.
     """
 
     name: str
@@ -32,50 +35,28 @@ class User:
     is_behind_nat: bool = False
     has_mobike: bool = True
     network: str = ""
+    ike: str = "aes256gcm16-prfsha384-ecp384"
+    esp: str = "aes256gcm16"
 
     @property
     def secret(self) -> str:
         return f"secret-of-{self.name}"
 
 
-class Client:
-    """The host of one user. Its charon is starting when the constructor returns."""
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class AccessLine(Node):
+    """The namespace of one user, on a link of its own to the access router."""
 
-    def __init__(self, user: User, number: int, *, scratch: Path, authority: CertificateAuthority) -> None:
-        self.user = user
-        self.name = user.name
-        self.public_address = f"100.64.{number}.2"
-        self.address = ""
-        """Its address inside the tunnel, once it has connected."""
-        self._plug_in(f"192.168.{number}" if user.is_behind_nat else f"100.64.{number}")
-        settings = charon_settings(plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}")
-        self.charon = Charon(self.name, scratch, settings=settings, swanctl=self._swanctl(user.server))
-        authority.trust(self.charon.swanctl_directory)
-        self.charon.start()
+    user: User
+    number: int
+    ports: Sequence[Port] = ()
 
-    def use_later_server(self) -> None:
-        if self.user.later_server:
-            (self.charon.swanctl_directory / "swanctl.conf").write_text(self._swanctl(self.user.later_server))
-            self.charon.load_all()
+    @property
+    def public_address(self) -> str:
+        return f"100.64.{self.number}.2"
 
-    def connect(self) -> bool:
-        """Try once to connect, as a user who presses the button."""
-        try:
-            with self.charon.vici() as vici:
-                if self.session():
-                    vici.request("terminate", {"ike": "vpn", "force": "yes", "timeout": 1000})
-                vici.request("initiate", {"ike": "vpn", "child": "net", "timeout": 15_000})
-        except ViciError:
-            return False
-        network = self.user.network
-        self.address = str(ip_network(network)[1]) if network else self.session()["local-vips"][0]
-        return True
-
-    def session(self) -> Message:
-        """Return its IKE_SA, or nothing if it is not connected."""
-        return next((sa for _, sa in self.charon.sas() if sa["state"] == "ESTABLISHED"), {})
-
-    def _plug_in(self, subnet: str) -> None:
+    def plug_in(self) -> None:
+        subnet = f"192.168.{self.number}" if self.user.is_behind_nat else f"100.64.{self.number}"
         shell(f"ip netns add {self.name}")
         ip(
             ACCESS,
@@ -91,6 +72,87 @@ class Client:
             translate = f"-s {subnet}.2 -p udp -j SNAT --to {self.public_address}:20000-40000"
             shell(f"iptables-legacy -t nat -A POSTROUTING {translate}", namespace=ACCESS)
 
+
+class Client:
+    """What the drill does with the strongSwan of one user, whose connection `vpn` has the child `net`."""
+
+    def __init__(self, user: User, number: int) -> None:
+        self.user = user
+        self.name = user.name
+        self.line = AccessLine(user.name, user=user, number=number)
+        self.public_address = self.line.public_address
+        self.address = ""
+        """Its address inside the tunnel, once it has connected."""
+
+    def vici(self) -> ViciClient:
+        raise NotImplementedError
+
+    def log(self) -> str:
+        raise NotImplementedError
+
+    def use_later_server(self) -> None:
+        """Change to the address that the page tells clients to use, if that is a new one."""
+
+    def connect(self) -> bool:
+        """Try once to connect, as a user who presses the button."""
+        try:
+            with self.vici() as vici:
+                if self.session():
+                    vici.request("terminate", {"ike": "vpn", "force": "yes", "timeout": 1000})
+                vici.request("initiate", {"ike": "vpn", "child": "net", "timeout": 15_000})
+        except ViciError:
+            return False
+        return self.is_connected()
+
+    def is_connected(self) -> bool:
+        """Tell whether it has an IKE_SA, and note its address if so."""
+        if session := self.session():
+            network = self.user.network
+            self.address = str(ip_network(network)[1]) if network else session["local-vips"][0]
+        return bool(session)
+
+    def session(self) -> Message:
+        """Return its IKE_SA, or nothing if it is not connected."""
+        with self.vici() as vici:
+            return next((sa for _, sa in vici.list_sas() if sa["state"] == "ESTABLISHED"), {})
+
+
+class PageClient(Client):
+    """A whole Debian host, which the page configures like a gateway: by its files and commands."""
+
+    def __init__(self, user: User, number: int, *, layers: Sequence[Path], scratch: Path) -> None:
+        super().__init__(user, number)
+        self.host = Gateway(self.line, layers=layers, scratch=scratch)
+
+    def vici(self) -> ViciClient:
+        return ViciClient(self.host.running_path("/run/charon.vici"))
+
+    def log(self) -> str:
+        return self.host.journal()
+
+
+class LabClient(Client):
+    """Only a charon, which the lab configures. It is starting when the constructor returns."""
+
+    def __init__(self, user: User, number: int, *, scratch: Path, ca_certificates: Path) -> None:
+        super().__init__(user, number)
+        self.line.plug_in()
+        settings = charon_settings(plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}")
+        self.charon = Charon(self.name, scratch, settings=settings, swanctl=self._swanctl(user.server))
+        shutil.copytree(ca_certificates, self.charon.swanctl_directory / "x509ca", dirs_exist_ok=True)
+        self.charon.start()
+
+    def vici(self) -> ViciClient:
+        return self.charon.vici()
+
+    def log(self) -> str:
+        return self.charon.log.read_text(errors="replace")
+
+    def use_later_server(self) -> None:
+        if self.user.later_server:
+            (self.charon.swanctl_directory / "swanctl.conf").write_text(self._swanctl(self.user.later_server))
+            self.charon.load_all()
+
     def _swanctl(self, server: str) -> str:
         user = self.user
         if user.network:
@@ -104,7 +166,7 @@ connections {{
     vpn {{
         remote_addrs = {server}
         mobike = {"yes" if user.has_mobike else "no"}
-        proposals = aes256gcm16-prfsha384-ecp384
+        proposals = {user.ike}
         {address}
         local {{
             auth = {own}
@@ -118,7 +180,7 @@ connections {{
             net {{
                 {selectors}
                 remote_ts = 0.0.0.0/0
-                esp_proposals = aes256gcm16
+                esp_proposals = {user.esp}
             }}
         }}
     }}

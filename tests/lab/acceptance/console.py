@@ -15,6 +15,7 @@ from tests.lab.acceptance.manual import Command, Edit, File, Step
 
 _AUTHORITY = "authority"
 _PASTED = re.compile(r"(gossipsa-(?:request|token)):[A-Za-z0-9+/=]+")
+_SCP = re.compile(r"scp (.+) root@([a-z]+):(/\S+)")
 _STARTED_S = time.monotonic()
 
 
@@ -23,12 +24,12 @@ def say(text: str) -> None:
 
 
 class Operator:
-    """Has a root shell on each gateway, and a workstation with the authority's key."""
+    """Has a root shell on each host, and a workstation with the authority's key."""
 
-    def __init__(self, gateways: Mapping[str, Gateway], *, scratch: Path) -> None:
-        self._gateways = gateways
-        self._workstation = scratch / _AUTHORITY
-        self._workstation.mkdir()
+    def __init__(self, hosts: Mapping[str, Gateway], *, scratch: Path) -> None:
+        self._hosts = hosts
+        self.workstation = scratch / _AUTHORITY
+        self.workstation.mkdir()
         self._clipboard: dict[str, str] = {}
 
     def follow(self, steps: Iterable[Step]) -> None:
@@ -36,9 +37,9 @@ class Operator:
         for step in steps:
             match step:
                 case File(host, path, text):
-                    self._gateways[host].write(path, text)
+                    self._hosts[host].write(path, text)
                 case Edit(host, path):
-                    file = self._gateways[host].path(path)
+                    file = self._hosts[host].path(path)
                     file.write_text(step.apply(file.read_text()))
                 case Command(host, text):
                     if self.type(host, text).returncode:
@@ -52,7 +53,7 @@ class Operator:
         done = (
             self._at_workstation(command)
             if host == _AUTHORITY
-            else self._gateways[host].run(command, typed="y\n")
+            else self._hosts[host].run(command, typed="y\n")
         )
         self._clipboard.update((found[1], found[0]) for found in _PASTED.finditer(done.stdout))
         output = _PASTED.sub(r"\1:...", done.stderr + done.stdout)
@@ -63,14 +64,25 @@ class Operator:
 
     def _at_workstation(self, command: str) -> subprocess.CompletedProcess[str]:
         """The workstation runs gossipsa from the checkout, and has no terminal for a passphrase."""
+        if not command.startswith("gossipsa "):
+            return self._in_shell(command)
         arguments = shlex.split(command)[1:]
         if arguments[:2] == ["authority", "init"]:
             arguments.append("--no-passphrase")
         out, err = io.StringIO(), io.StringIO()
         with (
-            contextlib.chdir(self._workstation),
+            contextlib.chdir(self.workstation),
             contextlib.redirect_stdout(out),
             contextlib.redirect_stderr(err),
         ):
             status = main(arguments)
         return subprocess.CompletedProcess(command, status or 0, out.getvalue(), err.getvalue())
+
+    def _in_shell(self, command: str) -> subprocess.CompletedProcess[str]:
+        """The hosts run no SSH server, so `scp` becomes a copy to the host's disk."""
+        if copy := _SCP.fullmatch(command):
+            sources, host, path = copy.groups()
+            command = f"cp {sources} {self._hosts[host].path(path)}"
+        return subprocess.run(
+            ["sh", "-c", command], cwd=self.workstation, capture_output=True, text=True, check=False
+        )

@@ -10,6 +10,10 @@ from tests.lab.certificates import CertificateAuthority
 def for_swanctl(gateway: Gateway, authority: CertificateAuthority, users: Iterable[User]) -> None:
     authority.trust(gateway.path("/etc/swanctl"))
     authority.issue(gateway.path("/etc/swanctl"), SERVER_ID)
+    add_accounts(gateway, users)
+
+
+def add_accounts(gateway: Gateway, users: Iterable[User]) -> None:
     secrets = "".join(
         f"    {'ike' if user.network else 'eap'}-{user.name} {{\n"
         f"        id = {user.name}\n        secret = {user.secret}\n    }}\n"

@@ -5,11 +5,14 @@ from pathlib import Path
 
 from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.manual import Step, read_page
 from tests.lab.acceptance.network import Node, Port, Switch
 from tests.lab.acceptance.traffic import Flow
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearPacket
 
+CHECK = "Check the result"
+"""The section that is followed once all clients are connected."""
 INTERNET = "internet"
 UPLINK = Switch("uplink")
 """Carries all traffic between clients and gateways."""
@@ -26,16 +29,32 @@ class Deployment:
     """A network with gateways and users. The first gateway is the first to lose power."""
 
     page: str
+    """Its path below docs, without the suffix."""
+    earlier_page = ""
+    """A page that the reader has followed before."""
     alternative = ""
     """The heading of the page's subsections that do not apply."""
     ike_daemon: str
     gateways: Sequence[Node]
     users: Sequence[User]
+    page_users: Sequence[User] = ()
+    """Users whose hosts the page configures."""
     newcomers: tuple[User, User]
     """One connects after the first gateway has rebooted, the other after the second power cut."""
     server: str
     """The address that every client pings."""
     api_delay_s = 0.0
+
+    @classmethod
+    def sections(cls) -> dict[str, list[Step]]:
+        """Return the steps by the heading of their section. Only the last page's result is checked."""
+        sections: dict[str, list[Step]] = {}
+        for page in filter(None, (cls.earlier_page, cls.page)):
+            sections.pop(CHECK, None)
+            read = read_page(page, [each.name for each in cls.gateways], skip=cls.alternative)
+            for heading, steps in read.items():
+                sections.setdefault(heading, []).extend(steps)
+        return sections
 
     def build_network(self, scratch: Path) -> None:
         """Create everything except gateways and clients."""
@@ -44,6 +63,9 @@ class Deployment:
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
         """Add what the page assumes and does not show, such as keys and user accounts."""
         raise NotImplementedError
+
+    def equip_client(self, host: Gateway, authority: CertificateAuthority) -> None:
+        """Add what the page assumes on the host of one of its users."""
 
     def is_routed(self, gateway: Gateway) -> bool:
         """Tell whether routers have picked up a gateway that has just booted."""

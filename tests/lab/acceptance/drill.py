@@ -11,21 +11,25 @@ import os
 import shutil
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
-from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
+from tests.lab.acceptance.client_agent import ClientAgent
+from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, LabClient, PageClient, User
 from tests.lab.acceptance.cloud import CloudVms
 from tests.lab.acceptance.console import Operator, say
-from tests.lab.acceptance.deployment import INTERNET, Deployment
+from tests.lab.acceptance.deployment import CHECK, INTERNET, Deployment
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.manual import Command, read_page
+from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import OUTSIDE, shell
 from tests.lab.acceptance.one_lan import OneLan
+from tests.lab.acceptance.site_to_site import SiteToSite
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
 from tests.lab.acceptance.traffic import Traffic
+from tests.lab.acceptance.tutorial import Tutorial
 from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearTextWatch
@@ -37,11 +41,17 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "bird": SitesWithBird,
     "frr": SitesWithFrr,
     "cloud": CloudVms,
+    "tutorial": Tutorial,
+    "agent": ClientAgent,
+    "site": SiteToSite,
 }
 FINDINGS_FILE = "findings.json"
 BYTECODE = "bytecode"
 """A directory beside the package, with the files that its installation would compile."""
+SWITCH_OVER = "Switch over"
+"""The maintenance window of a page whose gateways already serve clients."""
 
+_DURING_CUT, _AFTER_CUT, _AFTER_REBOOT = "Test a failover", "See what happened", "Fail back"
 _AFTER_CUT_S = 9.0
 """Includes the rekey that follows a takeover."""
 _PATIENCE_S = 90
@@ -62,10 +72,19 @@ class Drill:
         self._gateways = [Gateway(node, layers=layers, scratch=self._scratch) for node in deployment.gateways]
         for gateway in self._gateways:
             shutil.copy(package, gateway.path("/root"))
-        by_name = {gateway.name: gateway for gateway in self._gateways}
-        self._operator = Operator(by_name, scratch=self._scratch)
-        self._page = read_page(deployment.page, list(by_name), skip=deployment.alternative)
-        self._hosts: list[Client] = []
+        self._page_clients = [
+            PageClient(user, number, layers=layers, scratch=self._scratch)
+            for number, user in enumerate(deployment.page_users, start=1)
+        ]
+        for client in self._page_clients:
+            shutil.copy(next(package.parent.glob("gossipsa-client_*.deb")), client.host.path("/root"))
+        hosts = [*self._gateways, *(client.host for client in self._page_clients)]
+        self._operator = Operator({host.name: host for host in hosts}, scratch=self._scratch)
+        self._page = deployment.sections()
+        self._failover_test = {
+            section: self._page.pop(section, []) for section in (_DURING_CUT, _AFTER_CUT, _AFTER_REBOOT)
+        }
+        self._clients: list[Client] = [*self._page_clients]
         self._connected: dict[str, Client] = {}
         self.findings: dict[str, Any] = {"traffic": {}, "doctor": {}, "addresses": {}, "ha_port": {}}
 
@@ -75,56 +94,93 @@ class Drill:
             shell("tc qdisc add dev uplink root netem delay 20ms", namespace=router)
         watch = ClearTextWatch(self._results / "clear-text.pcap", namespace=OUTSIDE)
         self._start_without_gossipsa()
-        self._install()
-        self._switch_over()
+        if SWITCH_OVER in self._page:
+            self._install()
+            self._switch_over()
+        else:
+            self._build_from_scratch()
+        self._check()
         self._fail_twice()
         leaks = [packet for packet in watch.stop() if not self._deployment.is_expected(packet)]
         self.findings["clear_text"] = sorted({str(packet) for packet in leaks})
 
     def keep_logs(self) -> None:
-        for client in self._hosts:
-            shutil.copyfile(client.charon.log, self._results / f"{client.name}.log")
+        for client in self._clients:
+            (self._results / f"{client.name}.log").write_text(client.log())
         for gateway in self._gateways:
             (self._results / f"{gateway.name}.log").write_text(gateway.journal())
 
     def _start_without_gossipsa(self) -> None:
-        self._operator.follow(self._page.pop("Starting point"))
+        self._operator.follow(self._page.pop("Starting point", []))
         for gateway in self._gateways:
             self._deployment.equip(gateway, self._authority)
+        for client in self._page_clients:
+            self._deployment.equip_client(client.host, self._authority)
+            client.host.power_on()
         self._boot(self._gateways)
+        for client in self._page_clients:
+            client.host.wait_booted()
+
+    def _build_from_scratch(self) -> None:
+        """Follow a page whose gateways have no clients yet. The page connects its own users."""
+        for section in self._sections_before(CHECK):
+            self._operator.follow(self._page.pop(section))
+            if self._gateways[0].path("/usr/bin/gossipsa").exists():
+                self._try_ha_port(section, self._gateways[0])
+        for client in self._page_clients:
+            wait_until(client.is_connected, timeout_s=_PATIENCE_S, what=f"{client.name} to connect")
+            self._connected[client.name] = client
         for user in self._deployment.users:
             self._add_client(user)
 
     def _install(self) -> None:
         """Follow the page up to its maintenance window. No client may notice."""
+        for client in self._page_clients:
+            self._connect(client)
+        for user in self._deployment.users:
+            self._add_client(user)
         sessions = self._sessions()
         with self._traffic("installation", self._gateways, interval_s=1.0):
-            while (section := next(iter(self._page))) != "Switch over":
+            for section in self._sections_before(SWITCH_OVER):
                 self._operator.follow(self._page.pop(section))
                 self._try_ha_port(section, self._gateways[0])
         self.findings["sessions_kept_by_installation"] = self._sessions() == sessions
         self.findings["doctor"]["before the restart"] = self._doctor(self._gateways[0])
 
     def _switch_over(self) -> None:
-        self._operator.follow(self._page.pop("Switch over"))
+        self._operator.follow(self._page.pop(SWITCH_OVER))
         self._wait_routed(self._gateways)
         for client in self._connected.values():
             client.use_later_server()
             self._connect(client)
+        for section in self._sections_before(CHECK):
+            self._operator.follow(self._page.pop(section))
+
+    def _check(self) -> None:
+        # A person needs a moment to get here from the last client's terminal.
+        time.sleep(3 if self._page_clients else 0)
         for steps in self._page.values():
             self._operator.follow(steps)
+
+    def _sections_before(self, heading: str) -> list[str]:
+        headings = list(self._page)
+        return headings[: headings.index(heading)]
 
     def _fail_twice(self) -> None:
         first, *others = self._gateways
         capture = Capture(ACCESS, "uplink", self._results / "clients.pcap")
-        self._cut(first, "first cut")
+        self._cut(first, "first cut", meanwhile=self._failover_test[_DURING_CUT])
+        self._operator.follow(self._failover_test[_AFTER_CUT])
         with self._traffic("reboot", others, interval_s=0.25):
             # This changes the metric of the moved clients' routes. Routers must not lose them.
             self._operator.follow([Command(max(others, key=_kernel_sas).name, "systemctl restart gossipsa")])
             self._boot([first])
             self._add_client(self._deployment.newcomers[0])
+            if self._failover_test[_AFTER_REBOOT]:
+                self._wait_for_doctor(first)
+                self._operator.follow(self._failover_test[_AFTER_REBOOT])
         self._try_ha_port("reboot", first)
-        self._cut(max(others, key=_kernel_sas), "second cut")
+        self._cut(max(self._gateways, key=_kernel_sas), "second cut")
         self._add_client(self._deployment.newcomers[1])
         with self._traffic("end", self._gateways, interval_s=0.25):
             time.sleep(3)
@@ -143,18 +199,18 @@ class Drill:
         self.findings["esp_packets"] = len(packets.esp)
         self.findings["repeated_sequence_numbers"] = repeated_sequence_numbers(packets.esp)
 
-    def _cut(self, victim: Gateway, phase: str) -> None:
+    def _cut(self, victim: Gateway, phase: str, *, meanwhile: Sequence[Step] = ()) -> None:
         """Cut the power as soon as `doctor` on that gateway reports no problem."""
-        deadline_s = time.monotonic() + _PATIENCE_S
-        while (status := self._doctor(victim)) and time.monotonic() < deadline_s:
-            time.sleep(2)
-        self.findings["doctor"][phase] = status
+        self.findings["doctor"][phase] = self._wait_for_doctor(victim)
         sessions = self._sessions()
-        with self._traffic(phase, [each for each in self._gateways if each is not victim], interval_s=0.1):
-            time.sleep(1)
+        survivors = [each for each in self._gateways if each is not victim]
+        with ThreadPoolExecutor() as terminal, self._traffic(phase, survivors, interval_s=0.1):
+            typed = terminal.submit(self._operator.follow, meanwhile)
+            time.sleep(3 if meanwhile else 1)
             say(f"POWER CUT of {victim.name}, which has {_kernel_sas(victim)} SAs")
             victim.cut_power()
             time.sleep(_AFTER_CUT_S)
+        typed.result()
         self.findings.setdefault("sessions_kept", {})[phase] = self._sessions() == sessions
 
     @contextmanager
@@ -184,8 +240,13 @@ class Drill:
         )
 
     def _add_client(self, user: User) -> None:
-        client = Client(user, len(self._hosts) + 1, scratch=self._scratch, authority=self._authority)
-        self._hosts.append(client)
+        # A page that creates its own CA leaves the certificate here.
+        trusted = self._operator.workstation / "x509ca"
+        if not trusted.exists():
+            trusted.mkdir()
+            self._authority.trust(trusted.parent)
+        client = LabClient(user, len(self._clients) + 1, scratch=self._scratch, ca_certificates=trusted)
+        self._clients.append(client)
         client.charon.wait_ready()
         self._connect(client)
 
@@ -196,6 +257,13 @@ class Drill:
 
     def _sessions(self) -> dict[str, str | None]:
         return {name: client.session().get("responder-spi") for name, client in self._connected.items()}
+
+    def _wait_for_doctor(self, gateway: Gateway) -> int:
+        """Return the exit status of `doctor` once it is 0, or after a timeout."""
+        deadline_s = time.monotonic() + _PATIENCE_S
+        while (status := self._doctor(gateway)) and time.monotonic() < deadline_s:
+            time.sleep(2)
+        return status
 
     def _doctor(self, gateway: Gateway) -> int:
         return self._operator.type(gateway.name, "gossipsa doctor").returncode

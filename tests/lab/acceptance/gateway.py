@@ -1,4 +1,4 @@
-"""A whole gateway: a container that boots systemd from a disk image, on its own network namespace."""
+"""A whole Debian host: a container that boots systemd from a disk image, on its own network namespace."""
 
 import os
 import shutil
@@ -63,6 +63,10 @@ class Gateway:
     def path(self, path: str) -> Path:
         """Return where the lab finds one of the gateway's files."""
         return self._root / path.lstrip("/")
+
+    def running_path(self, path: str) -> Path:
+        """Return where the lab finds a file that exists only while the host runs, such as a socket."""
+        return Path(f"/proc/{self._init_pid}/root{path}")
 
     def write(self, path: str, text: str) -> None:
         self.path(path).parent.mkdir(parents=True, exist_ok=True)

@@ -5,6 +5,8 @@ from tests.lab.systems import System
 
 CHARON_SYSTEMD = "charon-systemd"
 STARTER = "strongswan-charon"
+FRESH = "fresh"
+"""No strongSwan package is installed."""
 
 _COMMON = (
     *("systemd", "systemd-sysv", "python3", "iproute2", "iptables", "iptables-persistent", "procps"),
@@ -34,15 +36,20 @@ systemctl mask getty.target timers.target ldconfig.service e2scrub_reap.service 
 rm /usr/sbin/policy-rc.d
 """
 
+_WITHOUT_STRONGSWAN = """
+apt-get -q purge -y libstrongswan
+apt-get -q install -y --download-only charon-systemd libcharon-extauth-plugins libstrongswan-standard-plugins
+"""
+
 
 def gateway_image(system: System, ike_daemon: str) -> DebianRoot:
-    """Return the image of a gateway that runs the given Debian package of charon."""
+    """Return the image of a gateway that runs the given Debian package of charon, or none if `FRESH`."""
     base = DebianRoot(name=f"{system.name}-gateway", suite=system.suite, packages=_COMMON, has_python=False)
     return DebianRoot(
         name=f"{system.name}-{ike_daemon}",
         suite=system.suite,
-        packages=(ike_daemon,),
+        packages=("iputils-ping",) if ike_daemon == FRESH else (ike_daemon,),
         has_python=False,
         base=base,
-        script=_SCRIPT,
+        script=_WITHOUT_STRONGSWAN + _SCRIPT if ike_daemon == FRESH else _SCRIPT,
     )

@@ -3,7 +3,7 @@
 A `console` block holds commands after prompts such as `amsterdam#`; its other lines are sample output. Any
 other block is a file if one of its first two lines is a comment such as `# /etc/ipsec.conf on north`, and a
 `diff` block is an edit of the file that it names in the same way. A file `on each gateway` is shown with
-the values of the first gateway; the page's table gives those of the others.
+the values of the first gateway; the page's table, if it has one, gives those of the others.
 """
 
 import dataclasses
@@ -13,7 +13,7 @@ from pathlib import Path
 
 DOCS = Path(__file__).parents[3] / "docs"
 
-_PART = re.compile(r"^(#{2,3}) ([^\n]+)$|^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_PART = re.compile(r"^(#{2,3}) (?:\d+\. )?([^\n]+)$|^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^([a-z]+)[$#] ((?:.*\\\n)*.+)$", re.MULTILINE)
 _FILE = re.compile(r"(?:#!.*\n)?(?:#|!|---) (/\S+) on (.+)\n")
 
@@ -51,7 +51,7 @@ Step = Command | File | Edit
 
 
 def read_page(name: str, gateways: Sequence[str], *, skip: str = "") -> dict[str, list[Step]]:
-    """Return the steps of a page by the heading of their section.
+    """Return the steps of a page by the heading of their section, without its number.
 
     Args:
         skip: the heading of subsections that describe an alternative.
@@ -74,8 +74,7 @@ def _values(text: str, gateways: Sequence[str]) -> dict[str, dict[str, str]]:
     table = re.search(
         rf"^\|[^|]*\| {' [|] '.join(gateways)} \|\n\|[-|]+\|\n((?:\|.*\n)+)", text, re.MULTILINE
     )
-    assert table, f"the page has no table with the columns {gateways}"
-    rows = [re.findall(r"\| `([^`]+)`", row) for row in table[1].splitlines()]
+    rows = [re.findall(r"\| `([^`]+)`", row) for row in table[1].splitlines()] if table else []
     return {name: {row[0]: row[column] for row in rows} for column, name in enumerate(gateways)}
 
 
@@ -90,6 +89,8 @@ def _steps(language: str, block: str, values: dict[str, dict[str, str]]) -> Iter
 
 
 def _adapt(text: str, values: dict[str, str]) -> str:
+    if not values:
+        return text
     pattern = "|".join(map(re.escape, values))
     return re.sub(rf"(?<![\w.])(?:{pattern})(?![\w.])", lambda found: values[found[0]], text)
 

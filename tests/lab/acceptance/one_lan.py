@@ -12,7 +12,7 @@ from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearPacket
 
 _OUTER, _INNER, _SERVERS = Switch("outer"), Switch("inner", INSIDE), Switch("servers", INSIDE)
-_FLOATING = "192.0.2.100"
+SERVICE_ADDRESS = "192.0.2.100"
 _VRRP = 112
 
 
@@ -22,16 +22,17 @@ def _gateway(name: str, host: int) -> Node:
 
 
 def _user(name: str, *, has_mobike: bool = True) -> User:
-    return User(name=name, server=_FLOATING, is_behind_nat=True, has_mobike=has_mobike)
+    return User(name=name, server=SERVICE_ADDRESS, is_behind_nat=True, has_mobike=has_mobike)
 
 
-class OneLan(Deployment):
-    page = "deployments/one-lan"
+class GatewayPair(Deployment):
+    """Two gateways between an outer and an inner LAN."""
+
     ike_daemon = CHARON_SYSTEMD
     gateways = (_gateway("alpha", 10), _gateway("beta", 20))
-    users = (_user("laptop"), _user("phone"), _user("tablet", has_mobike=False))
-    newcomers = (_user("new1"), _user("new2"))
     server = "10.0.8.80"
+    client_networks = "10.99.0.0/16"
+    """What the inner router sends to the gateways."""
 
     def build_network(self, scratch: Path) -> None:
         core_ports = [Port("inner", "10.0.0.1/24", _INNER), Port("servers", "10.0.8.1/24", _SERVERS)]
@@ -40,10 +41,16 @@ class OneLan(Deployment):
             routers=[
                 ACCESS_ROUTER,
                 internet([Port("outer", "192.0.2.1/24", _OUTER)]),
-                Node("core", core_ports, ["10.99.0.0/16 via 10.0.0.100"]),
+                Node("core", core_ports, [f"{self.client_networks} via 10.0.0.100"]),
             ],
             hosts=[Node("server", [Port("eth0", f"{self.server}/24", _SERVERS)], ["default via 10.0.8.1"])],
         )
+
+
+class OneLan(GatewayPair):
+    page = "deployments/one-lan"
+    users = (_user("laptop"), _user("phone"), _user("tablet", has_mobike=False))
+    newcomers = (_user("new1"), _user("new2"))
 
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
         credentials.for_swanctl(gateway, authority, [*self.users, *self.newcomers])

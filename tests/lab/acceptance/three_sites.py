@@ -85,7 +85,7 @@ class SitesWithBird(Deployment):
         )
 
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
-        credentials.for_swanctl(gateway, authority, [*self.users, *self.newcomers])
+        credentials.for_swanctl(gateway, authority, [*self.users, *self.page_users, *self.newcomers])
         gateway.enable(self.routing_unit)
 
     def is_routed(self, gateway: Gateway) -> bool:
