@@ -4,29 +4,24 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 
-# Processes and kernels run in real time, and the machine may be busy: what fails is run once more, one by one.
-in_real_time = $(BIN)/pytest $(1) || $(BIN)/pytest $(1) -n 0 --last-failed --last-failed-no-failures none
-
 .PHONY: demo playground test lab endurance browser bench deb lint sim campaign fuzz model clean
 
 demo: $(STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
 	@echo "To kill, pause and cut off gateways yourself, in a browser: make playground"
 
-# The live page of a mesh that is there to be broken.
+# A local mesh with its web page, where you can kill, pause and isolate gateways.
 playground: $(STAMP)
 	$(BIN)/python -m examples.playground
 
 test: $(STAMP)
-	$(call in_real_time,-m 'not alone and not long' -n auto --dist worksteal)
-	$(call in_real_time,-m 'alone and not lab')
-	$(if $(GOSSIPSA_LAB),$(call in_real_time,-m 'lab and not long' -n auto --dist loadgroup))
+	tests/run
 
-# On Debian 12 and Debian 13: two kernels side by side. GOSSIPSA_LAB_SYSTEMS=debian13 chooses one.
+# Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system.
 lab: $(STAMP)
 	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab
 
-# Ten minutes of faults on this machine's own system. It computes little, and so it can run beside `make test`.
+# Ten minutes of faults on this machine's own system. Needs root.
 endurance: $(STAMP)
 	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=$$($(BIN)/python -c 'from tests.lab import systems; print(systems.own().name)') \
 		$(BIN)/pytest -m lab -p no:cacheprovider tests/lab/test_endurance.py

@@ -214,7 +214,7 @@ def run_job(
         else:
             _build_preloaded(boot, system, shared)
             if has_interfaces:
-                _add_interfaces(boot, system)
+                shutil.copyfile(xfrm_interface_module(system), boot / MODULE)
             command = system.command(_uml_command(init, boot), shared=shared)
         started = time.monotonic()
         console = _run_bounded(command, boot=boot, timeout_s=timeout_s * slowdown(), show=show)
@@ -280,11 +280,12 @@ def _build_preloaded(boot: Path, system: System, shared: Sequence[Path]) -> None
             raise KernelUnavailableError(f"what linux.uml needs does not compile: {compiled.stderr}")
 
 
-def _add_interfaces(boot: Path, system: System) -> None:
+def xfrm_interface_module(system: System) -> Path:
+    """Return the XFRM interface module for a system's kernel. Raises InterfacesUnavailableError."""
     modules = UML_MODULES if system.root is None else system.root.path / UML_MODULES.relative_to("/")
     (release,) = (each.name for each in modules.iterdir())
     try:
-        shutil.copyfile(interface_module(system, release), boot / MODULE)
+        return interface_module(system, release)
     except ModuleUnavailableError as error:
         raise InterfacesUnavailableError(str(error)) from None
 

@@ -1,0 +1,28 @@
+"""Builds and caches the root file systems and the kernel module that the lab needs in CI.
+
+The tests build them on demand too. Building them in advance keeps the lab's kernels from waiting for it.
+"""
+
+from tests.lab import kernel, systems
+from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.images import gateway_image
+from tests.lab.run import SCENARIOS
+
+
+def main() -> None:
+    own = systems.own()
+    for name in systems.chosen():
+        kernel.prepare(systems.system(name))
+    for ike_daemon in sorted({deployment.ike_daemon for deployment in DEPLOYMENTS.values()}):
+        gateway_image(own, ike_daemon).make()
+    for scenario in SCENARIOS.values():
+        for root in getattr(scenario, "roots", ()):
+            root.make()
+    try:
+        kernel.xfrm_interface_module(own)
+    except kernel.InterfacesUnavailableError as error:
+        print(f"route-based tests will be skipped: {error}")
+
+
+if __name__ == "__main__":
+    main()
