@@ -1,5 +1,8 @@
-"""A mesh to be broken by click: the live page, with gateways that one can kill, pause and cut off.
+"""`python -m examples.playground`: `gossipsa demo --web`, run from a checkout.
 
-``python -m examples.playground`` starts real daemons on loopback, as the demo does, and ``--simulated`` the
-simulator. Nothing of the host is touched.
+With `--simulated`, the simulator replaces the daemons. That needs `sim`, which is not installed.
 """
+
+from examples.moved import keep_old_paths
+
+keep_old_paths(__name__)

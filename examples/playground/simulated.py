@@ -1,4 +1,4 @@
-"""The simulator, as fast as real time, with what an operator would be told."""
+"""The playground on the simulator, paced to real time. It answers the web page's requests like a daemon."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ _STEP_S = 0.05
 _EVENTS_MAX = 512
 _FOUND_MAX = 16
 _PACKET_INTERVAL_NS = SECOND_NS
+_SETTLING_NS = 5 * SECOND_NS
 
 
 class SimulatedPlayground:
@@ -47,9 +48,11 @@ class SimulatedPlayground:
     def prepare(self) -> None:
         """Nothing to do."""
 
-    def run(self) -> None:
-        """Until interrupted. A slow machine makes time slow."""
+    def run(self, ready: Callable[[], None] = lambda: None) -> None:
+        """Run until interrupted. On a slow machine, simulated time runs slower than real time."""
         self._cluster.start()
+        self._cluster.run_for(_SETTLING_NS)
+        ready()
         while True:
             begun_s = time.monotonic()
             with self._lock:
@@ -97,7 +100,7 @@ class SimulatedPlayground:
                 events = inspection.events(since=since, most=_EVENTS_MAX, now_ns=now_ns)
                 return {"boot": inspection.boot, "events": events}
             case _:
-                raise DaemonRefusedError(f"the simulation knows nothing of {op}")
+                raise DaemonRefusedError(f"the simulator does not support the request {op}")
 
     def actions(self) -> Mapping[str, tuple[str, ...]]:
         return {name: tuple(self._acts_of(name)) for name in self._cluster.hosts}
@@ -106,7 +109,7 @@ class SimulatedPlayground:
         with self._lock:
             acts = self._acts_of(gateway) if gateway in self._cluster.hosts else {}
             if action not in acts:
-                raise GossipsaError(f"{action}: not now, and not with {gateway}")
+                raise GossipsaError(f"{action} is not possible for {gateway} in its current state")
             acts[action]()
 
     def _acts_of(self, name: str) -> dict[str, Callable[[], None]]:
@@ -128,7 +131,7 @@ class SimulatedPlayground:
         self._cuts[name] = self._faults.partition([name], everybody - {name})
 
     def _part(self, name: str) -> None:
-        """Gateways on the island reach each other, and not those elsewhere. Clients reach all."""
+        """Move a gateway to the other side of a partition between gateways, or back. Clients reach both."""
         self._island ^= {name}
         self._faults.mend(self._shores)
         mainland = set(self._cluster.hosts) - self._island
@@ -140,5 +143,5 @@ class SimulatedPlayground:
 
 
 def _first(found: Iterator[T | None]) -> T:
-    """The result of a search that lets others have a turn in between."""
+    """The result of a search that yields None until it has finished."""
     return next(each for each in found if each is not None)

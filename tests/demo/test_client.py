@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from examples.demo.client import Client
-from examples.demo.client_states import ESP_SUITES, invent_client
-from examples.demo.inner_packet import build_inner_packet, inner_header, number_in
-from examples.demo.observation import Move
+from gossipsa.demo.client import Client
+from gossipsa.demo.client_states import ESP_SUITES, invent_client
+from gossipsa.demo.inner_packet import build_inner_packet, inner_header, number_in
+from gossipsa.demo.observation import Move
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.keymat import IkeKeys, derive_ike_keys

@@ -9,10 +9,10 @@ import pytest
 from rich.console import Console
 
 from examples.demo.__main__ import main
-from examples.demo.run import DemoOptions, run_demo
+from gossipsa.demo.run import DemoOptions, run_demo
 
 
-async def test_clients_of_a_killed_gateway_carry_on(tmp_path: Path) -> None:
+async def test_clients_of_a_killed_gateway_fail_over(tmp_path: Path) -> None:
     output = StringIO()
     options = DemoOptions(
         clients=6,
@@ -29,7 +29,7 @@ async def test_clients_of_a_killed_gateway_carry_on(tmp_path: Path) -> None:
     assert len(verdict.undisturbed) == 4
     assert options.picture.read_bytes().startswith(b"\x89PNG")
     text = output.getvalue()
-    for words in ("killed with SIGKILL", "detected", "2 of 2 clients are served", "PASS"):
+    for words in ("killed with SIGKILL", "declared dead", "for 2 of 2 clients", "without reconnecting"):
         assert words in text
 
 

@@ -6,10 +6,10 @@ from io import StringIO
 
 from rich.console import Console, RenderableType
 
-from examples.demo.analysis import Failure, FailureKind, Silence, Verdict
-from examples.demo.report import report, summary_of
-from examples.demo.screen import ClientCell, GatewayRow, ScreenState, render
-from examples.demo.timeline import TimelineEntry
+from gossipsa.demo.analysis import Failure, FailureKind, Silence, Verdict
+from gossipsa.demo.report import report, summary_of
+from gossipsa.demo.screen import ClientCell, GatewayRow, ScreenState, render
+from gossipsa.demo.timeline import TimelineEntry
 
 MS = 1_000_000
 TIMELINE = (TimelineEntry(after_kill_ns=0, text="alpha is killed with SIGKILL"),)
@@ -33,12 +33,12 @@ def verdict(*failures: Failure) -> Verdict:
 def test_a_good_run_is_reported_with_its_silences() -> None:
     text = printed(report(verdict(), timeline=TIMELINE, killed="alpha"))
 
-    assert "+0.000 s  alpha is killed with SIGKILL" in text
-    assert [word for word in ("800 ms", "900 ms", "101 ms", "PASS", "1234") if word not in text] == []
-    assert "FAIL" not in text
-    assert summary_of(verdict(), killed="alpha") == (
-        "PASS: 4 clients; alpha killed; its 3 clients heard nothing for "
-        "800 ms (median), 900 ms (p99), 900 ms (max)"
+    assert "0.00 s  alpha is killed with SIGKILL" in text
+    assert [word for word in ("800 ms", "900 ms", "101 ms", "failed over", "1234") if word not in text] == []
+    assert "did not succeed" not in text
+    assert (
+        summary_of(verdict(), killed="alpha")
+        == "3 clients of alpha failed over within 0.90 s, without reconnecting."
     )
 
 
@@ -46,18 +46,21 @@ def test_a_bad_run_says_who_and_what() -> None:
     failure = Failure(kind=FailureKind.NUMBER_REUSED, client="c0ffee11" * 4, detail="number 7")
     text = printed(report(verdict(failure), timeline=TIMELINE, killed="alpha"))
 
-    assert "FAIL" in text
-    assert "1 x a client received a sequence number twice under one key" in text
+    assert "did not succeed" in text
+    assert "A client received a sequence number twice under one key (1 time)" in text
     assert "client c0ffee11: number 7" in text
-    assert "PASS" not in text
-    assert summary_of(verdict(failure), killed="alpha").startswith("FAIL")
+    assert "failed over" not in text
+    assert (
+        summary_of(verdict(failure), killed="alpha")
+        == "The failover of alpha did not succeed: 1 check failed."
+    )
 
 
 def test_many_failures_are_counted_and_some_shown() -> None:
     failures = [Failure(kind=FailureKind.CUT_OFF, client=f"{index:032x}", detail="") for index in range(25)]
     text = printed(report(verdict(*failures), timeline=TIMELINE, killed="alpha"))
 
-    assert "25 x a client did not carry on" in text
+    assert "A client had no traffic at the end of the run (25 times)" in text
     assert "and 22 more" in text
 
 
@@ -80,3 +83,9 @@ def test_the_screen_shows_every_client_where_it_is_served() -> None:
     assert [
         words for words in ("packets flow", "alpha", "200", "+0.1 s  something") if words not in text
     ] == []
+    for columns in (19, 53, 54, 79):
+        narrow = render(ScreenState(phase="", rows=[row], happenings=["x" * 200]), columns=columns)
+        # A line that wrapped would break the redrawing.
+        assert max(map(len, narrow.splitlines())) <= columns
+    assert "■" in narrow
+    assert "□" in narrow

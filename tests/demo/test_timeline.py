@@ -8,12 +8,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from examples.demo.analysis import Run
-from examples.demo.happenings import EventFiles
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from examples.demo.observation import ClientObservation, Move, PacketSeen
-from examples.demo.timeline import client_timeline, reported_timeline
 from gossipsa.daemon.event_log import EventLine
+from gossipsa.demo.analysis import Run
+from gossipsa.demo.happenings import EventFiles
+from gossipsa.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+from gossipsa.demo.observation import ClientObservation, Move, PacketSeen
+from gossipsa.demo.timeline import client_timeline, reported_timeline
 from gossipsa.identifiers import Endpoint
 
 ALPHA = Endpoint(IPv4Address("127.77.0.1"), 4500)
@@ -58,7 +58,7 @@ def test_the_first_report_of_each_kind_after_the_kill_counts(gateways: tuple[Gat
     timeline = reported_timeline(events, name=killed.name, killed_at_ns=RUN.killed_at_ns)
 
     assert [entry.after_kill_ns for entry in timeline] == [0, 300, 600]
-    assert "detected" in timeline[-1].text
+    assert "declared dead" in timeline[-1].text
 
 
 def test_the_latest_opinion_of_each_gateway_counts(gateways: tuple[GatewayFiles, ...]) -> None:

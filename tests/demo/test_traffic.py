@@ -8,9 +8,9 @@ from itertools import count
 
 import trio
 
-from examples.demo.client import Client
-from examples.demo.client_states import invent_client
-from examples.demo.traffic import ClientSockets, exchange_packets
+from gossipsa.demo.client import Client
+from gossipsa.demo.client_states import invent_client
+from gossipsa.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.identifiers import Endpoint
 from gossipsa.kernel.direct_install import client_sas
 from gossipsa.kernel.memory import MemoryKernelSettings, open_memory_kernel

@@ -1,4 +1,4 @@
-"""What the daemons reported: their event files, followed while they grow."""
+"""Follows the daemons' event files."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from examples.demo.mesh_files import GatewayFiles
 from gossipsa.daemon.event_log import EventLine
+from gossipsa.demo.mesh_files import GatewayFiles
 
 _DECODER = msgspec.json.Decoder(EventLine)
 _STATE_AFTER = {
@@ -23,10 +23,10 @@ _STATE_AFTER = {
 
 
 class EventFiles:
-    """Reads what was added to the event files since the last look, and keeps what is about gateways.
+    """Collects the events that concern gateways rather than single clients.
 
     Attributes:
-        happenings: that, in the order in which it was read.
+        happenings: those events, in the order in which they were read.
     """
 
     def __init__(self, gateways: Sequence[GatewayFiles]) -> None:
@@ -34,14 +34,14 @@ class EventFiles:
         self.happenings: list[EventLine] = []
 
     def look(self) -> None:
-        """Read on."""
+        """Read the events that were appended since the last call."""
         for file, offset in self._offsets.items():
             fresh, self._offsets[file] = _complete_lines(file, offset)
-            # Of each client there are several: too many to go through for each picture of the screen.
+            # Events of single clients are too many to search at every redraw.
             self.happenings.extend(line for line in map(_DECODER.decode, fresh) if not line.client)
 
     def opinions_about(self, gateway: str) -> Counter[str]:
-        """How many of the other gateways now take it for alive, suspected, failed or left."""
+        """How many of the other gateways currently consider this one alive, suspected, failed or left."""
         latest: dict[str, str] = {}
         for happening in self.happenings:
             if happening.gateway == gateway and happening.event in _STATE_AFTER:
@@ -49,7 +49,7 @@ class EventFiles:
         return Counter(latest.values())
 
     def times_of(self, event: str, *, gateway: str, since_ns: int) -> list[int]:
-        """When an event about a gateway was reported, by whomever, ascending.
+        """The times at which any daemon reported an event about a gateway, ascending.
 
         Times are of CLOCK_MONOTONIC, which all processes of a host share.
         """

@@ -1,7 +1,4 @@
-"""One colour a gateway, the same on the screen and in the picture.
-
-Okabe and Ito's colours, which readers with any colour vision can tell apart.
-"""
+"""The colour of each gateway, from Okabe and Ito's palette for readers with colour vision deficiency."""
 
 from __future__ import annotations
 

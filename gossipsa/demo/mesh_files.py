@@ -1,19 +1,20 @@
 """The gateways' files: keys, identities and configurations of a mesh on loopback, in one directory.
 
-All of 127.0.0.0/8 is the loopback interface's on Linux, so that every gateway and every client has an address
-of its own. Ports are not the standard ones: a real IKE daemon may be running beside the demo.
+On Linux, all of 127.0.0.0/8 is local, so every gateway and client gets its own address. The ports are not the
+standard ones, because a real IKE daemon may be running on the same host.
 """
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Protocol
 
-from examples.demo.client_states import Draw
-from examples.demo.mesh_authority import MeshAuthority
+from gossipsa.demo.client_states import Draw
+from gossipsa.demo.mesh_authority import MeshAuthority
 from gossipsa.identifiers import Endpoint, GatewayName
 
 GATEWAY_NAMES = (
@@ -33,7 +34,7 @@ _IKE_PORT = 14_500
 _MESH_PORT = 17_946
 _TRUST_FILE = "trust"
 _SEEDS = 4
-"""Gateways that all others are told of."""
+"""How many gateways are listed as seeds."""
 _CLIENTS_A_SUBNET = 250
 
 
@@ -63,7 +64,7 @@ class LoopbackAddresses:
     """Addresses for one run: gateways in 127.x.0.0/24, clients in the subnets after it."""
 
     def __init__(self, draw: Draw) -> None:
-        # Another run may be going on: one of 128 networks each.
+        # One of 128 networks at random, so that simultaneous runs rarely collide.
         self._network = IPv4Address((127 << 24) + (64 + draw(1)[0] % 128 << 16))
 
     def gateway(self, index: int) -> IPv4Address:
@@ -74,17 +75,29 @@ class LoopbackAddresses:
         return self._network + 256 * (1 + subnet) + 1 + host
 
 
+def write_new_mesh(directory: Path, *, count: int, addresses: GatewayAddresses) -> tuple[GatewayFiles, ...]:
+    """Like `write_mesh`, but set up as an operator would set up a new mesh, so that it causes no warnings."""
+    authority = MeshAuthority("demo", os.urandom, days=365, current_protocol_only=True)
+    return write_mesh(directory, count=count, addresses=addresses, draw=os.urandom, authority=authority)
+
+
 def write_mesh(
-    directory: Path, *, count: int, addresses: GatewayAddresses, draw: Draw
+    directory: Path,
+    *,
+    count: int,
+    addresses: GatewayAddresses,
+    draw: Draw,
+    authority: MeshAuthority | None = None,
 ) -> tuple[GatewayFiles, ...]:
-    """Draw keys and write the files of `count` gateways, each in a zone of its own.
+    """Generate keys and write the files of `count` gateways, each in a zone of its own.
 
     Args:
-        directory: exists, belongs to us alone, and has a path short enough for unix sockets (108 bytes).
+        directory: an existing private directory whose path is short enough for Unix sockets (108 bytes).
         draw: source of private keys.
+        authority: by default a new one, whose mesh identities are valid for a day.
     """
     gateways = tuple(_place(directory, index, addresses) for index in range(count))
-    authority = MeshAuthority("demo", draw)
+    authority = authority or MeshAuthority("demo", draw)
     authority.write_trust(directory / _TRUST_FILE)
     for gateway in gateways:
         authority.enrol(
@@ -131,7 +144,7 @@ daemon = "none"
 port = {gateway.ike.port}
 
 [takeover]
-# Without an IKE daemon nobody can rekey.
+# Rekeying needs an IKE daemon.
 rekey_after_takeover = false
 
 [admin]

@@ -1,7 +1,7 @@
-"""Clients out of nothing: the IKE and IPsec state that a finished IKE_AUTH leaves behind, from random bytes.
+"""Generates the IKE and IPsec state that a completed IKE_AUTH exchange would leave.
 
-The demo has no IKE daemon, so nobody negotiates. The demo draws what a negotiation would have agreed on and
-tells both sides: the client keeps it, the client's first gateway is offered it.
+The demo has no IKE daemon. It draws random nonces and secrets, and gives the state to both the client and its
+first gateway.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ Draw = Callable[[int], bytes]
 """Returns that many random bytes."""
 
 VIRTUAL_NETWORK = IPv4Address("10.77.0.0")
-"""Clients have virtual addresses from here on."""
+"""The start of the clients' virtual IPs."""
 SERVER = IPv4Address("10.78.0.1")
-"""Whom the clients talk to, behind whichever gateway serves them."""
+"""The inner destination of the clients' packets."""
 
 ESP_SUITES = (
     (EncryptionTransform.AES_GCM_16, 256),
     (EncryptionTransform.AES_GCM_16, 128),
     (EncryptionTransform.CHACHA20_POLY1305, 256),
 )
-"""Encryption and key bits of the CHILD_SAs, in turn. AEAD ciphers: with them a number used twice is fatal."""
+"""Encryption and key bits of the CHILD_SAs, used in turn. A repeated IV would break each of them."""
 
 _NONCE_BYTES = 32
 _SHARED_SECRET_BYTES = 32
@@ -41,7 +41,7 @@ def invent_client(
     """Make the state of a client as its gateway keeps it.
 
     Args:
-        index: counts the clients from 0; decides on virtual address, ESP transforms and ESN.
+        index: counts the clients from 0; determines the virtual IP, ESP transforms and ESN.
         client: where the client sends from.
         gateway: the IKE port of its first gateway.
         draw: source of nonces, secrets and SPIs.
@@ -93,8 +93,8 @@ def invent_client(
 
 
 def _draw_spi(index: int, draw: Draw) -> int:
-    """Ends in the index: of ten thousand random ones, two are the same in one run of a hundred."""
-    # Never 0 above it: RFC 4303 section 2.1 reserves SPIs up to 255.
+    """An SPI that ends in the index. Ten thousand fully random SPIs would collide in 1% of runs."""
+    # The upper half is never 0: RFC 4303 section 2.1 reserves SPIs up to 255.
     high = 1 + int.from_bytes(draw(4), "big") % (2**32 // _INDEXES - 1)
     return high * _INDEXES + index % _INDEXES
 

@@ -1,14 +1,14 @@
-"""One IPsec client, as small as it can be: seals, opens, and follows its gateway's state wherever it goes.
+"""A minimal IPsec client: it sends and receives ESP, and follows MOBIKE redirects.
 
-It is the original initiator of its IKE_SA and behaves as a stock strongSwan client with MOBIKE (RFC 4555):
+It is the original initiator of its IKE_SA and behaves like a stock strongSwan client (RFC 4555):
 
-- an INFORMATIONAL request under its own keys, with the message ID it expects and news of addresses in it,
-  is answered, and from then on its ESP goes where that request came from;
-- a request repeated gets the same response once more; any other message ID is ignored;
-- everything that does not authenticate is dropped.
+- It answers an authentic INFORMATIONAL request that has the expected message ID. If the request announces
+  addresses, the client sends its ESP to the request's source from then on.
+- It answers a retransmitted request with the same response, and ignores all other message IDs.
+- It drops everything that is not authentic.
 
-It has no way to start an IKE exchange: if its gateway's state is lost, it falls silent, and the demo fails.
-No IO and no clock: the caller moves datagrams and says what time it is.
+It cannot start an IKE exchange, so it cannot reconnect: if the mesh loses its state, the demo fails.
+It does no IO and has no clock. The caller passes in datagrams and the time.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from ipaddress import IPv4Address
 
 import msgspec
 
-from examples.demo.client_states import SERVER
-from examples.demo.inner_packet import build_inner_packet, inner_header, number_in
-from examples.demo.observation import ClientObservation, Move, PacketSeen
+from gossipsa.demo.client_states import SERVER
+from gossipsa.demo.inner_packet import build_inner_packet, inner_header, number_in
+from gossipsa.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import NON_ESP_MARKER
@@ -49,7 +49,7 @@ _ADDRESS_NEWS = frozenset(
 
 
 class Datagram(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Bytes for a gateway's port."""
+    """A UDP datagram to send to a gateway."""
 
     destination: Endpoint
     data: bytes
@@ -59,7 +59,7 @@ class Client:
     """The state of one client, and what it saw.
 
     Args:
-        client: id under which the mesh knows it.
+        client: its ID in the mesh.
         state: from the gateway's point of view, with one CHILD_SA.
     """
 
@@ -79,7 +79,7 @@ class Client:
 
         self._endpoint = ike_sa.remote
         self.gateway = ike_sa.local
-        """Who serves it now."""
+        """The gateway that the client sends to now."""
         self._first_gateway = ike_sa.local
         self._sent = 0
         self._window = ReplayWindow(window_packets=_WINDOW_PACKETS, extended=child.esn)
@@ -90,7 +90,7 @@ class Client:
         self.refused: Counter[str] = Counter()
 
     def next_packet(self) -> Datagram:
-        """Seal the next packet for the gateway that serves the client."""
+        """Encrypt the next packet for the gateway that serves the client."""
         self._sent += 1
         packet = self._to_gateway.seal(
             spi=self._spi_to_gateway,
@@ -103,7 +103,7 @@ class Client:
         return Datagram(destination=self.gateway, data=packet)
 
     def receive(self, data: bytes, *, source: Endpoint, now_ns: int) -> Datagram | None:
-        """Take a datagram from the network; return the answer to it, if it gets one. Never raises."""
+        """Process a received datagram, and return the response if there is one. Never raises."""
         if data == _NAT_KEEPALIVE:
             return None
         if data.startswith(NON_ESP_MARKER):
@@ -134,7 +134,7 @@ class Client:
             if sequence is None:
                 self.refused["impossible sequence number"] += 1
                 return
-            # A receiver would ask its window first; here a repeated number is evidence if it authenticates.
+            # A real receiver checks its replay window first. Here, authentic duplicates must be recorded.
             _, payload = self._to_client.open(data, sequence=sequence)
         except EspPacketError:
             self.refused["ESP does not authenticate"] += 1
@@ -188,7 +188,7 @@ class Client:
         return Datagram(destination=source, data=self._last_response)
 
     def _answers(self, request: Message, source: Endpoint) -> tuple[Notify, ...]:
-        """What goes back: a COOKIE2 as it came (RFC 4555 section 3.7), and word of NATs if that is wanted."""
+        """The payloads of the response: the echoed COOKIE2 (RFC 4555 section 3.7), and NAT detection."""
         notifies = [payload for payload in request.payloads if isinstance(payload, Notify)]
         answers = tuple(notify for notify in notifies if notify.type == NotifyType.COOKIE2)
         if any(notify.type in NAT_DETECTION_TYPES for notify in notifies):
@@ -205,7 +205,7 @@ class Client:
             message_id=request.message_id,
             payloads=self._answers(request, source),
         )
-        # Responses are the only IKE messages of this side, one a message ID: the IV repeats only if they do.
+        # This side sends only responses, one per message ID, so the message ID is a unique IV.
         return seal_message(
             response,
             self._ike_keys,

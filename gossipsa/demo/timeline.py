@@ -1,4 +1,4 @@
-"""What happened after the kill, in the order of time."""
+"""The steps of the failover, in chronological order."""
 
 from __future__ import annotations
 
@@ -6,32 +6,32 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import median_low
 
-from examples.demo.analysis import Run
-from examples.demo.happenings import EventFiles
-from examples.demo.observation import ClientObservation
+from gossipsa.demo.analysis import Run
+from gossipsa.demo.happenings import EventFiles
+from gossipsa.demo.observation import ClientObservation
 
 _NS_PER_S = 1e9
 _REPORTS = {
-    "gateway-suspected": "the first gateway suspects it",
-    "gateway-failed": "detected: the first gateway takes it for dead",
-    "takeover-begun": "takeover begins",
+    "gateway-suspected": "It does not answer a probe, so another gateway suspects it.",
+    "gateway-failed": "It still does not answer, and is declared dead.",
+    "takeover-begun": "The standbys start to install its clients' SAs from their copies.",
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TimelineEntry:
-    """One moment."""
+    """One step of the failover."""
 
     after_kill_ns: int
     text: str
 
     def __str__(self) -> str:
-        return f"{self.after_kill_ns / _NS_PER_S:+.3f} s  {self.text}"
+        return f"{self.after_kill_ns / _NS_PER_S:5.2f} s  {self.text}"
 
 
 def reported_timeline(events: EventFiles, *, name: str, killed_at_ns: int) -> tuple[TimelineEntry, ...]:
-    """The kill, and what the other gateways said about it first."""
-    entries = [TimelineEntry(after_kill_ns=0, text=f"{name} is killed with SIGKILL")]
+    """The kill, and the first report of each following step by any other gateway."""
+    entries = [TimelineEntry(after_kill_ns=0, text=f"{name} is killed with SIGKILL.")]
     for event, text in _REPORTS.items():
         times = events.times_of(event, gateway=name, since_ns=killed_at_ns)
         entries += [TimelineEntry(after_kill_ns=at_ns - killed_at_ns, text=text) for at_ns in times[:1]]
@@ -39,7 +39,7 @@ def reported_timeline(events: EventFiles, *, name: str, killed_at_ns: int) -> tu
 
 
 def client_timeline(observations: Sequence[ClientObservation], run: Run) -> tuple[TimelineEntry, ...]:
-    """What the clients of the killed gateway went through."""
+    """The steps that the killed gateway's clients observed."""
     orphans = [each for each in observations if each.first_gateway == run.killed]
     answered_ns = sorted(move.at_ns for each in orphans for move in each.moves[:1])
     served_ns = sorted(
@@ -50,10 +50,12 @@ def client_timeline(observations: Sequence[ClientObservation], run: Run) -> tupl
     moments: list[tuple[int, str]] = []
     if answered_ns:
         moments += [
-            (answered_ns[0], "the first client answers its redirect"),
-            (median_low(answered_ns), "half of the clients have answered"),
-            (answered_ns[-1], f"the last of {len(answered_ns)} clients answers"),
+            (answered_ns[0], "The first client confirms its redirect, a MOBIKE address update."),
+            (median_low(answered_ns), "Half of the redirects are confirmed."),
+            (answered_ns[-1], "The last redirect is confirmed."),
         ]
     if served_ns:
-        moments.append((served_ns[-1], f"taken over: {len(served_ns)} of {len(orphans)} clients are served"))
+        moments.append(
+            (served_ns[-1], f"Traffic flows again for {len(served_ns)} of {len(orphans)} clients.")
+        )
     return tuple(TimelineEntry(after_kill_ns=at_ns - run.killed_at_ns, text=text) for at_ns, text in moments)

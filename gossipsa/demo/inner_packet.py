@@ -1,4 +1,4 @@
-"""The packets that clients send through their tunnels: IPv4, of the protocol number kept for experiments."""
+"""The packets that clients send through their tunnels: IPv4 with an experimental protocol number."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def build_inner_packet(header: bytes, *, number: int) -> bytes:
 
 
 def inner_header(*, source: IPv4Address, destination: IPv4Address) -> bytes:
-    """The same for all packets of a client."""
+    """The IPv4 header, which is the same for all packets of a client."""
 
     def header(checksum: int) -> bytes:
         return _HEADER.pack(

@@ -1,19 +1,21 @@
-"""Gateway daemons as processes of their own, and what is asked of them over their admin sockets."""
+"""Starts gateway daemons as child processes, and queries them through their admin sockets."""
 
 from __future__ import annotations
 
 import base64
 import json
+import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
+from pathlib import Path
 from typing import Any
 
 import msgspec
 import trio
 
-from examples.demo.mesh_files import GatewayFiles
+from gossipsa.demo.mesh_files import GatewayFiles
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -25,10 +27,11 @@ _STOP_GRACE_S = 3.0
 _LOG_LINES_SHOWN = 15
 _OFFERED_AT_ONCE = 64
 _POLL_S = 0.1
+_COPIES = 2
 
 
 class GatewayDiedError(GossipsaError):
-    """A daemon that nobody killed is gone."""
+    """A daemon exited unexpectedly."""
 
 
 class AdminError(GossipsaError):
@@ -36,7 +39,7 @@ class AdminError(GossipsaError):
 
 
 async def comes_true(holds: Callable[[], Awaitable[bool]], timeout_s: float) -> bool:
-    """Ask daemons again and again; False if it did not hold in time."""
+    """Poll a condition until it is true. Returns False after the timeout."""
     with trio.move_on_after(timeout_s):
         while True:
             with suppress(OSError):  # A daemon that is starting does not listen yet.
@@ -55,7 +58,7 @@ class GatewayProcess:
         self._process = process
 
     def kill(self) -> None:
-        """SIGKILL: no farewell, no last packet."""
+        """Send SIGKILL, so that the daemon cannot notify the mesh."""
         self.is_killed = True
         self._process.kill()
 
@@ -73,14 +76,14 @@ class GatewayProcess:
         await self._process.wait()
 
     def check_alive(self) -> None:
-        """Raise GatewayDiedError, with the end of its log, if the daemon ended by itself."""
+        """Raise GatewayDiedError, with the end of its log, if the daemon exited unexpectedly."""
         if self._process.poll() is None or self.is_killed:
             return
         lines = self.files.log.read_text(encoding="utf-8", errors="replace").splitlines()
         raise GatewayDiedError(
             "\n".join(
                 (
-                    f"{self.files.name} ended with status {self._process.returncode}; the end of its log:",
+                    f"{self.files.name} exited with status {self._process.returncode}. Its log ends with:",
                     *lines[-_LOG_LINES_SHOWN:],
                 )
             )
@@ -99,18 +102,18 @@ class GatewayProcess:
     async def _ask_all(self, op: str, requests: Sequence[dict[str, object]]) -> list[dict[str, Any]]:
         """The answers to requests of one kind, sent one right after the other."""
         lines = b"".join(json.dumps({"op": op, **request}).encode() + b"\n" for request in requests)
+        received = bytearray()
+        left = len(requests)
         async with await trio.open_unix_socket(self.files.admin_socket) as stream:
-            await stream.send_all(lines)
-            received = bytearray()
-            left = len(requests)
-            while left and len(received) <= _ANSWER_BYTES_MAX:
-                chunk = await stream.receive_some()
-                if not chunk:
-                    break
-                received += chunk
-                left -= chunk.count(b"\n")
+            with suppress(trio.BrokenResourceError):
+                await stream.send_all(lines)
+                while left and len(received) <= _ANSWER_BYTES_MAX and (chunk := await stream.receive_some()):
+                    received += chunk
+                    left -= chunk.count(b"\n")
+        if not received:
+            raise ConnectionResetError(f"{self.files.name} closed its admin socket without an answer")
         answers = [json.loads(line) for line in received.splitlines()]
-        for answer in answers or [{}]:
+        for answer in answers:
             if not isinstance(answer, dict) or "error" in answer or not answer:
                 raise AdminError(f"{self.files.name}: {op}: {answer}")
         return answers
@@ -136,14 +139,36 @@ class GatewayProcess:
             )
 
 
+async def know_each_other(gateways: Sequence[GatewayProcess]) -> bool:
+    """True if every gateway considers all the others alive."""
+    for gateway in gateways:
+        status = await gateway.summary()
+        alive = {member.name for member in status.members if member.state == "alive"}
+        if len(alive | {status.name}) < len(gateways):
+            return False
+    return True
+
+
+async def have_copies(gateways: Sequence[GatewayProcess]) -> bool:
+    """True if every gateway has clients, and each client has as many replicas as it can have."""
+    wanted = min(_COPIES, len(gateways) - 1)
+    for gateway in gateways:
+        status = await gateway.summary()
+        if not status.owned or any(
+            int(count) < wanted and clients for count, clients in status.copies.items()
+        ):
+            return False
+    return True
+
+
 @asynccontextmanager
 async def run_gateways(
     places: Sequence[GatewayFiles], *, python: Sequence[str] = (sys.executable,)
 ) -> AsyncIterator[tuple[GatewayProcess, ...]]:
-    """Start a daemon a gateway; stop all that are left when the block ends.
+    """Start a daemon for each gateway, and stop the remaining ones when the block ends.
 
     Args:
-        python: the interpreter, and what is to run gossipsa in it, as a profiler.
+        python: the command that starts the interpreter, optionally with a wrapper such as a profiler.
     """
     gateways: list[GatewayProcess] = []
     try:
@@ -168,4 +193,20 @@ async def _start(files: GatewayFiles, python: Sequence[str]) -> trio.Process:
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
+            env=_environment(),
         )
+
+
+def _environment() -> dict[str, str]:
+    """Makes a daemon import this very copy of gossipsa, and nothing from the working directory.
+
+    The Debian package keeps gossipsa and its dependencies in a directory that Python does not search.
+    """
+    inherited = {
+        name: value
+        for name, value in os.environ.items()
+        if not (sys.flags.ignore_environment and name.startswith("PYTHON"))
+    }
+    path = os.pathsep.join(filter(None, (str(Path(__file__).parents[2]), inherited.get("PYTHONPATH"))))
+    user_site = {"PYTHONNOUSERSITE": "1"} if sys.flags.no_user_site else {}
+    return {**inherited, **user_site, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}

@@ -1,7 +1,7 @@
-"""A network of this process's own, in which gateways can be cut off: the host's is not touched.
+"""A private network for the playground, in which gateways can be disconnected without touching the host's.
 
-Each gateway has a network namespace, and clients are in ours, which routes between them. Sockets that were
-open before stay in the host's network, and so does the page.
+Each gateway has a network namespace. The clients are in the namespace of this process, which routes between
+the gateways. Sockets that were opened earlier, such as the web page's, stay in the host's network.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _GATEWAYS = IPv4Address("10.83.0.0")
 _CLIENTS = IPv4Address("10.83.128.0")
 _TOOLS = ("ip", "nft", "nsenter")
-# What is dropped is dropped in silence.
+# Packets are dropped without an ICMP error, as when a link fails.
 _RULES = """
 table ip playground {
     set alone { type ipv4_addr; }
@@ -39,23 +39,37 @@ table ip playground {
 
 
 class OwnNetwork:
-    """Gateways that reach each other and clients, unless told otherwise.
+    """Connects gateways and clients, and drops the packets of gateways that are cut off or partitioned.
 
     Args:
         gateways: how many.
 
     Raises:
-        OSError: this system has no namespaces for us, or lacks a tool. Nothing has changed then.
+        OSError: this user cannot set up network namespaces, or a tool is missing. Nothing has changed then.
     """
 
     def __init__(self, gateways: int) -> None:
-        missing = [tool for tool in _TOOLS if shutil.which(tool) is None]
+        missing = [tool for tool in _TOOLS if _find(tool) is None]
         if missing:
-            raise FileNotFoundError(f"there is no {', '.join(missing)}")
+            raise FileNotFoundError(f"they need {' and '.join(missing)}, which this system does not have")
+        # A process cannot return to the host's network, and any later step may be forbidden. So a child
+        # process tries first.
+        child = os.fork()
+        if not child:
+            try:
+                self._build(1)
+                os._exit(0)
+            finally:
+                os._exit(1)
+        if os.waitpid(child, 0)[1]:
+            raise PermissionError("this user cannot set up network namespaces with veth and nftables")
+        self._build(gateways)
+
+    def _build(self, gateways: int) -> None:
         _leave_host_network()
         Path("/proc/sys/net/ipv4/ip_forward").write_text("1", encoding="ascii")
         _run("ip link set lo up")
-        # Clients have any address in there.
+        # Makes all of the clients' addresses local.
         _run(f"ip route add local {_CLIENTS}/17 dev lo")
         _run("nft -f -", _RULES)
         self._places = [_new_namespace() for _ in range(gateways)]
@@ -71,15 +85,15 @@ class OwnNetwork:
         return _CLIENTS + 1 + index
 
     def inside(self, index: int) -> tuple[str, ...]:
-        """What makes a command run where a gateway is."""
-        return ("nsenter", f"--net=/proc/{os.getpid()}/fd/{self._places[index]}")
+        """The prefix that runs a command in a gateway's namespace."""
+        return (_find("nsenter") or "nsenter", f"--net=/proc/{os.getpid()}/fd/{self._places[index]}")
 
     def set_alone(self, gateway: IPv4Address, *, is_alone: bool) -> None:
-        """Nobody reaches it, clients neither."""
+        """Cut a gateway off from all gateways and clients, or reconnect it."""
         self._set("alone", gateway, is_alone)
 
     def set_island(self, gateway: IPv4Address, *, is_there: bool) -> None:
-        """Gateways on the island reach each other, and not those elsewhere. Clients reach all."""
+        """Move a gateway to the other side of a partition between gateways, or back. Clients reach both."""
         self._set("island", gateway, is_there)
 
     def _connect(self, index: int) -> None:
@@ -93,7 +107,7 @@ class OwnNetwork:
         _run(f"{enter} ip address add {address}/32 dev wan")
         _run(f"{enter} ip link set wan up")
         _run(f"{enter} ip route add default dev wan")
-        # Nobody answers ARP for addresses behind us unless asked to.
+        # The gateway's default route has no next hop, so this side must answer ARP for every address.
         Path(f"/proc/sys/net/ipv4/conf/{near}/proxy_arp").write_text("1", encoding="ascii")
 
     def _set(self, name: str, gateway: IPv4Address, is_in: bool) -> None:
@@ -102,7 +116,7 @@ class OwnNetwork:
 
 
 def _leave_host_network() -> None:
-    """Alone with a loopback interface that is down. Has to come before there are threads."""
+    """Move this process to a new network namespace. Must be called before any thread is started."""
     user, group = os.geteuid(), os.getegid()
     _unshare(_CLONE_NEWNET | (0 if user == 0 else _CLONE_NEWUSER))
     if user != 0:
@@ -111,11 +125,11 @@ def _leave_host_network() -> None:
 
 
 def _new_namespace() -> int:
-    """An open file that keeps it."""
+    """Create a network namespace, and return a file descriptor that keeps it alive."""
     opened: list[int] = []
 
     def make() -> None:
-        # A namespace is the thread's own.
+        # unshare(2) moves only the calling thread.
         _unshare(_CLONE_NEWNET)
         opened.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY))
 
@@ -131,5 +145,15 @@ def _unshare(what: int) -> None:
         raise OSError(error, f"no network namespace: {os.strerror(error)}")
 
 
+def _search_path() -> str:
+    """An ordinary user's PATH lacks the directories of `nft` and `ip`."""
+    return f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"
+
+
+def _find(tool: str) -> str | None:
+    return shutil.which(tool, path=_search_path())
+
+
 def _run(command: str, text: str = "") -> None:
-    subprocess.run(command.split(), input=text, text=True, check=True)
+    environment = {**os.environ, "PATH": _search_path()}
+    subprocess.run(command.split(), input=text, text=True, check=True, env=environment, capture_output=True)

@@ -1,4 +1,4 @@
-"""What a client saw: the only evidence that the demo's verdict rests on."""
+"""What a client observed. The demo's result depends on nothing else."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from gossipsa.identifiers import Endpoint
 
 
 class PacketSeen(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One ESP packet that authenticated, fresh or not."""
+    """One ESP packet that was authentic, even if it was a replay."""
 
     at_ns: int
-    """CLOCK_MONOTONIC, as every time in the demo."""
+    """CLOCK_MONOTONIC, like all times in the demo."""
     gateway: Endpoint
-    """Who sent it."""
+    """The sender."""
     spi: int
     sequence: int
     """Whole sequence number, 64 bits with ESN."""
     iv: bytes
-    """As it travelled: under one key no two packets may have the same."""
+    """As sent on the wire. It must never repeat under one key."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Move:
-    """The client was told to use another gateway, and did."""
+    """A redirect that the client followed."""
 
     at_ns: int
     origin: Endpoint
@@ -38,7 +38,7 @@ class ClientObservation:
     """Everything that one client saw, in the order of arrival."""
 
     client: str
-    """Client id in hexadecimal."""
+    """Client ID in hexadecimal."""
     first_gateway: Endpoint
     packets: tuple[PacketSeen, ...]
     moves: tuple[Move, ...] = ()

@@ -1,6 +1,6 @@
-"""The verdict: pure functions from what the clients saw to figures and failures.
+"""Evaluates a run: outage times and failed checks.
 
-Only clients are asked. A gateway that believes to have done well proves nothing.
+It uses only what the clients observed, because a gateway's own report of success proves nothing.
 """
 
 from __future__ import annotations
@@ -10,32 +10,32 @@ from dataclasses import dataclass
 from enum import Enum
 from itertools import pairwise
 
-from examples.demo.observation import ClientObservation, PacketSeen
+from gossipsa.demo.observation import ClientObservation, PacketSeen
 from gossipsa.identifiers import Endpoint
 
 
 class FailureKind(Enum):
-    """What must not happen to a client. The values end the sentence "a client ..."."""
+    """The checks that can fail, each with its message."""
 
-    NOTHING_AT_STAKE = "of the killed gateway is what it takes, and there is none"
-    NEVER_SERVED = "was not served even before the kill"
-    CUT_OFF = "did not carry on: no packet near the end of the run"
-    NUMBER_REUSED = "received a sequence number twice under one key"
-    IV_REUSED = "received an initialisation vector twice under one key"
-    UNINVITED = "received ESP from a gateway that it does not use"
-    TWO_GATEWAYS = "was served by a gateway again after another one had taken over"
-    SERVED_AFTER_KILL = "received ESP from the killed gateway long after its death"
-    MOVED_FOR_NOTHING = "was moved away from a gateway that was alive"
-    MOVED_TWICE = "was moved more than once"
+    NOTHING_AT_STAKE = "The killed gateway had no clients"
+    NEVER_SERVED = "A client had no traffic even before the kill"
+    CUT_OFF = "A client had no traffic at the end of the run"
+    NUMBER_REUSED = "A client received a sequence number twice under one key"
+    IV_REUSED = "A client received an IV twice under one key"
+    UNINVITED = "A client received ESP from a gateway that it does not use"
+    TWO_GATEWAYS = "A gateway served a client again after another had taken over"
+    SERVED_AFTER_KILL = "A client received ESP from the killed gateway long after the kill"
+    MOVED_FOR_NOTHING = "A client was moved away from a gateway that was alive"
+    MOVED_TWICE = "A client was moved more than once"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
-    """One client's misfortune."""
+    """One failed check."""
 
     kind: FailureKind
     client: str
-    """Empty if it is about none in particular."""
+    """Empty if the check concerns no particular client."""
     detail: str
 
 
@@ -46,10 +46,10 @@ class Run:
     killed: Endpoint
     """The IKE endpoint of the gateway that was killed."""
     started_at_ns: int
-    """Every client was served by then."""
+    """When the measurement started. Every client had traffic by then."""
     killed_at_ns: int
     ended_at_ns: int
-    """The clients stopped sending."""
+    """When the clients stopped sending."""
     served_within_ns: int
     """A client that is served receives a packet at least this often."""
 
@@ -78,13 +78,13 @@ class Spread:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
-    """What the clients' evidence comes to."""
+    """The result of a run."""
 
     failures: tuple[Failure, ...]
     moved: tuple[Silence, ...]
-    """Silence of each client of the killed gateway."""
+    """The longest gap of each client of the killed gateway."""
     undisturbed: tuple[Silence, ...]
-    """Silence of each client of the other gateways: their rhythm, if nothing happened to them."""
+    """The longest gap of each other client. Normally this is about the interval between its packets."""
     packets: int
 
     @property
@@ -93,7 +93,7 @@ class Verdict:
 
 
 def judge(observations: Sequence[ClientObservation], run: Run) -> Verdict:
-    """Judge a run by what its clients saw."""
+    """Run all checks on what the clients observed."""
     failures = [
         Failure(kind=kind, client=observation.client, detail=detail)
         for observation in observations
@@ -123,7 +123,7 @@ def longest_silence(observation: ClientObservation, run: Run) -> Silence:
 
 
 def spread(silences: Sequence[Silence]) -> Spread | None:
-    """How the lengths spread; None if there are none."""
+    """The distribution of the lengths of gaps; None if there are no gaps."""
     if not silences:
         return None
     lengths_ns = sorted(silence.length_ns for silence in silences)
@@ -143,7 +143,7 @@ def _served(observation: ClientObservation, run: Run) -> Iterator[Finding]:
         yield FailureKind.NEVER_SERVED, f"{len(packets)} packets in all"
     if not any(run.ended_at_ns - run.served_within_ns <= packet.at_ns for packet in packets):
         last_ns = max((packet.at_ns for packet in packets), default=run.started_at_ns)
-        yield FailureKind.CUT_OFF, f"silent for {(run.ended_at_ns - last_ns) / 1e9:.1f} s at the end"
+        yield FailureKind.CUT_OFF, f"no packet for {(run.ended_at_ns - last_ns) / 1e9:.1f} s at the end"
 
 
 def _numbers_used_once(observation: ClientObservation, run: Run) -> Iterator[Finding]:
@@ -160,7 +160,7 @@ def _numbers_used_once(observation: ClientObservation, run: Run) -> Iterator[Fin
 
 
 def _one_gateway_at_a_time(observation: ClientObservation, run: Run) -> Iterator[Finding]:
-    # ESP may come from a gateway only once the client has answered it, and never from one that it left.
+    # A gateway may send ESP only from the client's confirmation of its redirect until the next move.
     uninvited = [
         packet for packet in observation.packets if packet.gateway != _gateway_at(observation, packet.at_ns)
     ]
@@ -193,7 +193,7 @@ def _gateway_at(observation: ClientObservation, at_ns: int) -> Endpoint:
 
 
 def _turns(packets: Sequence[PacketSeen]) -> list[Endpoint]:
-    """The gateways that served, each time another one did."""
+    """The senders of the packets in order, without consecutive repeats."""
     turns: list[Endpoint] = []
     for packet in packets:
         if not turns or turns[-1] != packet.gateway:

@@ -1,27 +1,30 @@
-"""Everything that takes part in a run, and how it looks at one moment."""
+"""The gateways and clients of a run, and their current state for the screen."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import takewhile
 
-from examples.demo.client import Client
-from examples.demo.gateway_processes import GatewayProcess
-from examples.demo.happenings import EventFiles
-from examples.demo.palette import colours_of
-from examples.demo.picture import Legend
-from examples.demo.screen import ClientCell, GatewayRow, ScreenState
-from examples.demo.timeline import reported_timeline
+from gossipsa.demo.client import Client
+from gossipsa.demo.gateway_processes import GatewayProcess
+from gossipsa.demo.happenings import EventFiles
+from gossipsa.demo.palette import colours_of
+from gossipsa.demo.picture import Legend
+from gossipsa.demo.screen import ClientCell, GatewayRow, ScreenState
+from gossipsa.demo.timeline import reported_timeline
 from gossipsa.identifiers import Endpoint
 
 _NS_PER_S = 1_000_000_000
+_STATES = {"failed": "dead", "left": "left", "suspected": "suspected", "alive": "alive"}
+"""The first of these that any other gateway reports is shown."""
 
 
 class Stage:
     """The gateways and the clients of a run.
 
     Args:
-        silent_after_ns: a client that received nothing for so long is shown as silent.
+        silent_after_ns: a client that has received nothing for this long is shown as without traffic.
     """
 
     def __init__(
@@ -44,19 +47,15 @@ class Stage:
         """Which gateway was killed, and when (ns)."""
         self._silent_after_ns = silent_after_ns
         self._home = {client.client: client.gateway for client in clients}
-        self._read_packets = [0] * len(clients)
-        self._looked_at_ns: int | None = None
 
     def is_silent(self, client: Client, *, now_ns: int) -> bool:
-        """True if the client waits for packets longer than it should."""
+        """True if the client has not received a packet recently."""
         return not client.packets or now_ns - client.packets[-1].at_ns > self._silent_after_ns
 
     def look(self, *, now_ns: int) -> ScreenState:
-        """What to show now. Rates are over the time since the last look."""
+        """The state to show now. Packet rates are those of the last second."""
         self.events.look()
-        packets = self._packets_since_last_look()
-        elapsed_ns = now_ns - (self._looked_at_ns if self._looked_at_ns is not None else now_ns)
-        self._looked_at_ns = now_ns
+        packets = self._packets_since(now_ns - _NS_PER_S)
         rows = []
         for endpoint, gateway in self.gateways.items():
             opinions = self.events.opinions_about(gateway.files.name)
@@ -65,7 +64,7 @@ class Stage:
                     name=gateway.files.name,
                     colour=self.legend.colours[endpoint],
                     process="killed" if gateway.is_killed else "running",
-                    seen_as=", ".join(f"{state} ({count})" for state, count in sorted(opinions.items())),
+                    seen_as=next((text for state, text in _STATES.items() if opinions[state]), ""),
                     clients=[
                         ClientCell(
                             colour=self.legend.colours[self._home[client.client]],
@@ -74,7 +73,7 @@ class Stage:
                         for client in self.clients
                         if client.gateway == endpoint
                     ],
-                    packets_a_second=packets[endpoint] * _NS_PER_S // elapsed_ns if elapsed_ns else 0,
+                    packets_a_second=packets[endpoint],
                 )
             )
         return ScreenState(phase=self.phase, rows=rows, happenings=self._story(now_ns))
@@ -88,13 +87,14 @@ class Stage:
         moved = [client for client in orphans if client.gateway != killed]
         silent = sum(self.is_silent(client, now_ns=now_ns) for client in orphans)
         return [
-            *map(str, entries),
-            f"{len(moved)} of {len(orphans)} clients have answered their redirect, {silent} are silent",
+            "",
+            *(f"   {entry}" for entry in entries),
+            f"   Clients redirected: {len(moved)} of {len(orphans)}. Without traffic: {silent}.",
         ]
 
-    def _packets_since_last_look(self) -> Counter[Endpoint]:
-        counted: Counter[Endpoint] = Counter()
-        for index, client in enumerate(self.clients):
-            counted.update(packet.gateway for packet in client.packets[self._read_packets[index] :])
-            self._read_packets[index] = len(client.packets)
-        return counted
+    def _packets_since(self, since_ns: int) -> Counter[Endpoint]:
+        return Counter(
+            packet.gateway
+            for client in self.clients
+            for packet in takewhile(lambda packet: packet.at_ns > since_ns, reversed(client.packets))
+        )
