@@ -109,12 +109,18 @@ class MembershipChanges:
                 self._outbox.report("gateway-failed", gateway=name)
                 self._clients.gateway_lost(name, now_ns=now_ns)
                 self._partners.look_at(name)
-                self._clients.gateway_failed(name, now_ns=now_ns)
+                if self._trust.is_distrusted:
+                    self._stand_down(name, now_ns)
+                else:
+                    self._clients.gateway_failed(name, now_ns=now_ns)
             case swim_events.MemberLeft(name=name):
                 self._outbox.report("gateway-left", gateway=name)
                 self._clients.gateway_lost(name, now_ns=now_ns)
                 self._partners.look_at(name)
-                self._clients.gateway_left(name, now_ns=now_ns)
+                if self._trust.is_distrusted:
+                    self._stand_down(name, now_ns)
+                else:
+                    self._clients.gateway_left(name, now_ns=now_ns)
             case swim_events.MemberRestarted(name=name, old_boot=old_boot, new_boot=boot):
                 self._port.supersede_boot(name, old_boot)
                 self._outbox.report("gateway-restarted", gateway=name)
@@ -156,6 +162,11 @@ class MembershipChanges:
             case swim_events.Stalled(late_ns=late_ns):
                 self._outbox.report("stalled", detail=f"the event loop ran {late_ns / 1e6:.0f} ms late")
                 self._clients.stood_still(late_ns)
+
+    def _stand_down(self, name: GatewayName, now_ns: int) -> None:
+        """The mesh has expelled this gateway, so a silent member is not dead: take nothing over from it."""
+        self._clients.drop_kept(now_ns=now_ns)
+        self._clients.gateway_left(name, now_ns=now_ns)
 
     def _fall_silent(self, now_ns: int) -> None:
         """A newer host has our name: from now on nothing is said in it, and others' clients are not ours to

@@ -64,6 +64,11 @@ class TrustKeeper:
             )
         self._check(now_ns)
 
+    @property
+    def is_distrusted(self) -> bool:
+        """True if the trust list revokes this gateway's own identity, or the authority that issued it."""
+        return self._keyring.own_refusal() in (Refusal.REVOKED, Refusal.UNKNOWN_AUTHORITY)
+
     def next_deadline_ns(self) -> int:
         return self._now_ns if self._is_news else min(self._offer_ns, self._check_ns)
 

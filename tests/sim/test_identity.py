@@ -12,6 +12,7 @@ from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.signing import SigningKey
 from sim.cluster import MESH_PORT, Cluster, ClusterSettings
+from sim.faults import Faults
 from sim.mesh_authority import START_S, MeshAuthority
 from sim.virtual_clock import SECOND_NS
 from tests.sim.operators import hand_over, restart
@@ -237,3 +238,16 @@ def test_mesh_is_found_again_without_seeds_by_what_was_remembered() -> None:
     host.start_process()
     cluster.run_for(5 * SECOND_NS)
     assert members(cluster, "g5")["g4"] == "alive"
+
+
+def test_revoked_gateway_does_not_take_clients_when_it_is_firewalled_off() -> None:
+    cluster = started(ClusterSettings(gateways=3, clients=6))
+    authority = cluster.authority
+    authority.trust = revoke(authority.trust, authority.key, names=("g3",), now_s=START_S)
+    for name in cluster.hosts:
+        hand_over(cluster, name)
+    # Without answers to its liveness probes, nothing else keeps g3 from a takeover.
+    Faults(cluster).partition_one_way(["g3"], ["g1", "g2"])
+    cluster.run_for(20 * SECOND_NS)
+    assert "redirect-sent" not in counts(cluster, "g3")
+    assert {cluster.gateway_of(client).name for client in cluster.clients.values()} == {"g1", "g2"}
