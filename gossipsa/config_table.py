@@ -1,14 +1,16 @@
-"""Reads TOML tables strictly: unknown keys are refused, and every complaint names file and key."""
+"""Reads TOML tables strictly: unknown keys are refused, and every error names the file and the key."""
 
 from __future__ import annotations
 
 import codecs
 import dataclasses
+import difflib
 import ipaddress
 import re
 import tomllib
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
@@ -17,16 +19,18 @@ import msgspec
 
 from gossipsa.errors import CallerError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
+from gossipsa.setting_checks import SettingError
+from gossipsa.setting_checks import key_of_field as key_of_field  # noqa: PLC0414
 
 _LOOKALIKES = {
     "\N{NO-BREAK SPACE}": "a no-break space",
-    "\N{ZERO WIDTH SPACE}": "an invisible blank",
+    "\N{ZERO WIDTH SPACE}": "a zero-width space",
     "\N{LEFT DOUBLE QUOTATION MARK}": "a curly quotation mark",
     "\N{RIGHT DOUBLE QUOTATION MARK}": "a curly quotation mark",
     "\N{DOUBLE LOW-9 QUOTATION MARK}": "a curly quotation mark",
-    "```": "a fence of Markdown",
+    "```": "a Markdown code fence",
 }
-"""What browsers, mail programs and word processors put where TOML wants something plain."""
+"""Characters that get into a file when it is pasted from a browser, a mail or a word processor."""
 
 T = TypeVar("T")
 Settings = TypeVar("Settings")
@@ -34,9 +38,15 @@ Settings = TypeVar("Settings")
 _NS_PER_MS = 1_000_000
 _MS_PER_S = 1_000
 _LARGEST = 10**15
-"""Milliseconds of 30,000 years. TOML's numbers have no bounds, and neither have Python's."""
+"""30,000 years in milliseconds. Neither TOML nor Python bounds an integer."""
 _SHORT_FORMS = frozenset({"ike", "kernel"})
-"""Tables that a text can stand for."""
+"""Tables that may be written as one string, such as `ike = "none"`."""
+_SHOWN_MAX = 80
+"""Characters of a wrong value that an error quotes."""
+_SIMILARITY_MIN = 0.75
+
+KnownKeys = Callable[[], Mapping[str, Collection[str]]]
+"""Returns the keys of the file by table, with "" for the top level. Called only to explain an error."""
 
 
 def read_toml(file: Path) -> dict[str, Any]:
@@ -50,39 +60,48 @@ def read_toml(file: Path) -> dict[str, Any]:
         text = data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
-        raise ConfigurationError(f"{file}: line {line}: is not UTF-8: save the file so") from None
+        raise ConfigurationError(f"{file}: line {line}: is not valid UTF-8; save the file as UTF-8") from None
     try:
         return tomllib.loads(text)
     except RecursionError:
-        raise ConfigurationError(f"{file}: is nested too deeply") from None
+        raise ConfigurationError(f"{file}: lists or tables are nested too deeply") from None
     except ValueError as error:
-        # Besides TOML's own: a number of thousands of digits.
-        raise ConfigurationError(f"{file}: {error}{_explain(text, str(error))}") from None
+        # Not only TOMLDecodeError: an integer with thousands of digits raises a plain ValueError.
+        raise ConfigurationError(f"{file}: invalid TOML: {error}{_explain(text, str(error))}") from None
 
 
 def _explain(text: str, complaint: str) -> str:
-    """Names what looks right, and is not, in the line of the complaint."""
+    """Names a look-alike character in the line that the TOML parser rejected."""
     found = re.search(r"at line (\d+)", complaint)
     lines = text.split("\n")
     line = lines[int(found[1]) - 1] if found and int(found[1]) <= len(lines) else ""
     names = [name for lookalike, name in _LOOKALIKES.items() if lookalike in line]
-    return f": {names[0]} is there: type the line anew" if names else ""
+    return f"; the line contains {names[0]}: delete the line and type it again" if names else ""
 
 
 class ConfigTable:
-    """One table of a configuration file. Each `take_…` reads a key and remembers that it is known.
+    """One table of a configuration file. Each `take_…` consumes a key, and `end` refuses those left over.
 
     Args:
         path: dotted path of the table, empty for the top of the file.
+        known: the names that an error about an unknown key may suggest.
     """
 
-    def __init__(self, values: Mapping[str, Any], *, file: Path, path: str = "") -> None:
+    def __init__(
+        self, values: Mapping[str, Any], *, file: Path, path: str = "", known: KnownKeys = dict
+    ) -> None:
+        self.known = known
         self.file = file
         self.path = path
         self._left = dict(values)
 
     def __contains__(self, key: object) -> bool:
         return key in self._left
+
+    @property
+    def is_finished(self) -> bool:
+        """True if every key has been taken."""
+        return not self._left
 
     def is_text(self, key: str) -> bool:
         return isinstance(self._left.get(key), str)
@@ -93,27 +112,27 @@ class ConfigTable:
         return ConfigurationError(f"{self.file}: {where}: {complaint}")
 
     def take(self, key: str, kind: type[T], default: T | None = None) -> T:
-        """A value of a plain type; without default the key must be there."""
+        """A value of a plain type. Without a default, the key is required."""
         if key not in self._left:
             if default is None:
-                raise self.error(key, "is missing")
+                raise self._missing(key)
             return default
         value = self._left.pop(key)
         # bool is an int to Python, and never meant as one here.
         if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
-            raise self.error(key, f"must be {_describe(kind)}, not {_describe(type(value))}")
+            raise self.error(key, _wrong_type(value, _NAMES[kind]))
         return value
 
     def take_number(self, key: str, default: int, *, lowest: int, highest: int) -> int:
         number = self.take(key, int, default)
         if not lowest <= number <= highest:
-            raise self.error(key, f"is {number}, but must be {lowest} to {highest}")
+            raise self.error(key, f"is {_shown(number)}, but must be {lowest} to {highest}")
         return number
 
     def take_choice(self, key: str, choices: tuple[str, ...], default: str) -> str:
         choice = self.take(key, str, default)
         if choice not in choices:
-            raise self.error(key, f'is "{choice}", but must be one of {", ".join(choices)}')
+            raise self.error(key, f"is {_shown(choice)}, but must be one of {', '.join(choices)}")
         return choice
 
     def take_path(self, key: str, default: Path | None = None) -> Path:
@@ -122,7 +141,7 @@ class ConfigTable:
             return default
         text = self.take(key, str)
         if "\0" in text:
-            raise self.error(key, "is no path: there is a NUL in it")
+            raise self.error(key, "contains a NUL character, which a path must not")
         return self.file.parent / text
 
     def take_endpoint(self, key: str, default: Endpoint | None = None) -> Endpoint:
@@ -136,35 +155,28 @@ class ConfigTable:
     def take_addresses(self, key: str, default: tuple[IpAddress, ...]) -> tuple[IpAddress, ...]:
         if key not in self._left:
             return default
-        texts = self.take(key, list)
-        try:
-            # A number would pass for an address, too.
-            return tuple(ipaddress.ip_address(str(text)) for text in texts)
-        except ValueError as error:
-            raise self.error(key, str(error)) from None
+        return tuple(self._address(key, value) for value in self.take(key, list))
 
     def take_networks(self, key: str) -> tuple[IpNetwork, ...]:
         """Networks such as `10.1.0.0/16`; none if the key is not there."""
-        try:
-            return tuple(ipaddress.ip_network(str(text)) for text in self.take(key, list, []))
-        except ValueError as error:
-            raise self.error(key, str(error)) from None
+        return tuple(self._network(key, value) for value in self.take(key, list, []))
 
     def take_table(self, key: str) -> ConfigTable:
         """A table within this one; an empty one if it is not there."""
         values = self.take(key, dict, {})
-        return ConfigTable(values, file=self.file, path=f"{self.path}.{key}" if self.path else key)
+        path = f"{self.path}.{key}" if self.path else key
+        return ConfigTable(values, file=self.file, path=path, known=self.known)
 
     def take_settings(
         self, base: Settings, *, exclude: frozenset[str] = frozenset(), **given: object
     ) -> Settings:
-        """The settings of `base` with those of its fields replaced that stand in this table.
+        """A copy of `base` with the values that this table sets.
 
         A field `…_ns` or `…_s` is the key `…_ms`. Ends the table.
 
         Args:
             base: a dataclass or struct; its own checks apply.
-            exclude: fields that are no keys here.
+            exclude: fields that have no key in this table.
             given: further fields to replace.
         """
         kind: Any = type(base)
@@ -178,21 +190,73 @@ class ConfigTable:
         replace: Callable[..., Any] = (
             msgspec.structs.replace if isinstance(base, msgspec.Struct) else dataclasses.replace
         )
-        try:
+        with self.checking():
             result: Settings = replace(base, **changes)
-        except CallerError as error:
-            raise ConfigurationError(f"{self.file}: {self.path}: {error}") from None
         return result
 
-    def end(self) -> None:
-        """Refuse what nobody took. Raises ConfigurationError."""
+    @contextmanager
+    def checking(self) -> Iterator[None]:
+        """Adds the file and this table to the errors that a settings class raises."""
+        try:
+            yield
+        except SettingError as error:
+            raise self.error(error.key, error.complaint) from None
+        except CallerError as error:
+            raise self.error("", str(error)) from None
+
+    def end(self, *, keeping: Collection[str] = ()) -> None:
+        """Raises ConfigurationError if any key that is not in `keeping` has not been taken."""
         for key, value in self._left.items():
-            complaint = "is no setting that gossipsa knows"
-            if self.path and isinstance(value, str) and key in _SHORT_FORMS:
-                complaint += (
-                    f" in this table: `{key} = ...` for the whole file stands above the first [table]"
-                )
-            raise self.error(key, complaint)
+            if key not in keeping:
+                raise self.error(key, self._why_unknown(key, value))
+
+    def _why_unknown(self, key: str, value: object) -> str:
+        known = self.known()
+        if self.path and isinstance(value, str) and key in _SHORT_FORMS:
+            return (
+                f"is not a setting of [{self.path}]; move `{key} = ...` above the first [table] of the file"
+            )
+        is_table = not self.path and isinstance(value, dict)
+        unknown = f"is not a known {'table' if is_table else 'setting'}"
+        homes = [
+            f"[{table}]" for table, keys in known.items() if table not in ("", self.path) and key in keys
+        ]
+        if homes and not is_table:
+            return f"is in the wrong place; move it into {' or '.join(homes)}"
+        near = _nearest(key, known.get(self.path, ()))
+        if near is None:
+            return f"{unknown}; remove it, or look up the name in docs/reference/settings.md"
+        is_other_unit = near.endswith("_ms") and not key.endswith("_ms")
+        return (
+            f"{unknown}; did you mean `{near}`?{' Durations are in milliseconds.' if is_other_unit else ''}"
+        )
+
+    def _missing(self, key: str) -> ConfigurationError:
+        misspelt = _nearest(key, self._left)
+        if misspelt is not None:
+            return self.error(misspelt, f"is not a known setting; did you mean `{key}`?")
+        return self.error(key, f"is missing; add it to [{self.path}]" if self.path else "is missing; add it")
+
+    def _address(self, key: str, value: object) -> IpAddress:
+        try:
+            # `ip_address` would also accept a number.
+            return ipaddress.ip_address(str(value))
+        except ValueError:
+            complaint = (
+                f'{_shown(value)} is not an IP address; write one such as "192.0.2.10", without a prefix'
+            )
+            raise self.error(key, complaint) from None
+
+    def _network(self, key: str, value: object) -> IpNetwork:
+        try:
+            interface = ipaddress.ip_interface(str(value))
+        except ValueError:
+            raise self.error(
+                key, f'{_shown(value)} is not a network; write one such as "192.0.2.0/24"'
+            ) from None
+        if int(interface.ip) != int(interface.network.network_address):
+            raise self.error(key, f'{_shown(value)} has host bits set; write "{interface.network}"')
+        return interface.network
 
     def _take_field(self, key: str, name: str, kind: Any) -> object:
         if typing.get_origin(kind) is tuple:
@@ -209,10 +273,10 @@ class ConfigTable:
     def _convert(self, key: str, name: str, value: object) -> int | float:
         may_be_fraction = name.endswith(("_ns", "_s"))
         if isinstance(value, bool) or not isinstance(value, int | float if may_be_fraction else int):
-            raise self.error(key, f"must be {_describe(int)}, not {_describe(type(value))}")
+            raise self.error(key, _wrong_type(value, "a number" if may_be_fraction else _NAMES[int]))
         if not abs(value) <= _LARGEST:
-            shown = value if isinstance(value, float) else "a number of too many digits"
-            raise self.error(key, f"is {shown}, and must be finite")
+            shown = value if isinstance(value, float) else "too large"
+            raise self.error(key, f"is {shown}, but must be a number of at most 15 digits")
         if name.endswith("_ns"):
             return round(value * _NS_PER_MS)
         return value / _MS_PER_S if name.endswith("_s") else value
@@ -231,14 +295,6 @@ def settings_fields(settings: object) -> frozenset[str]:
     return frozenset(field.name for field in dataclasses.fields(settings))
 
 
-def key_of_field(name: str) -> str:
-    """The key of a settings field in the file: durations are in milliseconds there."""
-    for suffix in ("_ns", "_s"):
-        if name.endswith(suffix):
-            return name.removesuffix(suffix) + "_ms"
-    return name
-
-
 def parse_endpoint(text: str) -> Endpoint:
     """Reads `192.0.2.1:7946` or `[2001:db8::1]:7946`.
 
@@ -248,25 +304,46 @@ def parse_endpoint(text: str) -> Endpoint:
     host, colon, port = text.rpartition(":")
     is_bracketed = host.startswith("[") and host.endswith("]")
     if not colon or not port.isascii() or not port.isdigit() or not 0 <= int(port) <= 65_535:
-        raise ValueError(f'"{text}" is not address:port')
+        raise ValueError(f'"{text}" is not address:port; write it as in "192.0.2.10:7946"')
     try:
         address = ipaddress.ip_address(host[1:-1] if is_bracketed else host)
     except ValueError:
-        raise ValueError(f'"{text}" does not begin with an IP address') from None
+        raise ValueError(
+            f'"{text}" does not begin with an IP address; host names are not allowed here'
+        ) from None
     if (address.version == 6) != is_bracketed:
-        raise ValueError(f'"{text}": an IPv6 address, and no other, stands in brackets')
+        raise ValueError(f'"{text}" must be written as "{Endpoint(address, int(port))}"')
     return Endpoint(address, int(port))
 
 
 _NAMES = {
     bool: "true or false",
-    int: "a number",
-    float: "a fraction",
-    str: "a text",
-    list: "a list",
+    int: "an integer",
+    float: "a number",
+    str: "a string in quotes",
+    list: "a list in square brackets",
     dict: "a table",
 }
 
 
-def _describe(kind: type) -> str:
-    return _NAMES.get(kind, f"a {kind.__name__}")
+def _wrong_type(value: object, wanted: str) -> str:
+    return f"is {_shown(value)}, but must be {wanted}"
+
+
+def _shown(value: object) -> str:
+    """A value roughly as the operator wrote it, shortened if it is long."""
+    if isinstance(value, list | dict):
+        return "a list" if isinstance(value, list) else "a table"
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, int) and abs(value) > _LARGEST:
+        return "a very large number"
+    text = str(value)
+    text = text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
+    return f'"{text}"' if isinstance(value, str) else text
+
+
+def _nearest(key: str, names: Iterable[str]) -> str | None:
+    """The name that `key` most likely misspells."""
+    matches = difflib.get_close_matches(key.lower()[:_SHOWN_MAX], list(names), n=1, cutoff=_SIMILARITY_MIN)
+    return matches[0] if matches else None

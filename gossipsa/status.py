@@ -1,4 +1,7 @@
-"""What a gateway tells its operator about itself. No key material."""
+"""What a gateway reports about itself. No key material.
+
+The first paragraph of each docstring is its description in docs/reference/json.md.
+"""
 
 from __future__ import annotations
 
@@ -9,285 +12,347 @@ from gossipsa.diagnosis.examination import Finding
 
 
 class IdentityStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """Who this gateway is, by the word of its mesh's authority."""
+    """A gateway's mesh identity, as the mesh authority issued it."""
 
     mesh: str
+    """The name of the mesh."""
     site: str
+    """The gateway's site. Copies of a client go to other sites first."""
     zone: str
+    """The gateway's failure zone. Copies go to the same zone only if no other has room."""
     serial: str
-    """In hexadecimal."""
+    """The identity's serial number, in hexadecimal."""
     ends_s: int
-    """Unix seconds."""
+    """When the identity expires, in Unix seconds."""
     ends_in_s: int
-    """By the daemon's own clock; negative if it has ended."""
+    """Seconds until it expires, by the daemon's clock; negative once it has expired."""
     trust_version: int
-    """Of the trust list that the gateway goes by."""
+    """The version of the trust list that the gateway uses."""
     authority: str = ""
-    """Who signed the identity: its public key in hexadecimal."""
+    """The public key of the authority that signed the identity, in hexadecimal."""
     issued_s: int = 0
-    """Unix seconds."""
+    """When the identity became valid, in Unix seconds."""
     refusal: str = ""
-    """Why it does not count any more, by this gateway's trust list and clock; empty if it does."""
+    """Why the identity is no longer valid, by this gateway's trust list and clock; empty if it is valid."""
 
 
 class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One gateway of the mesh as this one sees it."""
+    """Another gateway of the mesh, as this gateway sees it."""
 
     name: str
+    """The gateway's name."""
     state: str
-    """alive, suspect, failed or left."""
+    """`alive`, `suspect`, `failed` (declared dead) or `left` (its daemon was stopped)."""
     boot: str
+    """Its instance ID, which changes each time its daemon starts."""
     incarnation: int
+    """Its SWIM incarnation number, which it raises to refute a suspicion."""
     round_trip_ms: float | None
+    """The measured round-trip time; None if it has not been measured."""
     estimate_ms: float | None = None
-    """Round-trip time estimated from the coordinates of both."""
+    """The round-trip time estimated from network coordinates; None if there is no estimate."""
     closed: tuple[str, ...] = ()
-    """Ways on which nothing passes though it is alive: datagrams to it, datagrams from it, stream."""
+    """The paths that are blocked although the gateway is alive: `datagrams to it` and `datagrams from it`
+    (UDP), and `stream` (TCP)."""
     flapping: bool = False
-    """True for one that keeps failing and returning, until it has been calm for a while."""
+    """True if the gateway has failed and returned repeatedly, until it has been stable for a while."""
     heard_ms_ago: float
-    """Since the last sign of life, first hand."""
+    """Milliseconds since the last packet directly from it."""
     site: str
+    """The site in its mesh identity."""
     zone: str
+    """The failure zone in its mesh identity."""
     draining: bool = False
-    """True while it is being emptied."""
+    """True while it is draining."""
     address: str = ""
-    """Of its mesh port."""
+    """The address and port of its mesh port."""
     level: int = 0
-    """What its release can read: see `wire.levels`. A lower one than ours is an older release."""
+    """The mesh protocol level that it supports. A lower level means an older version.
+
+    See `wire.levels`."""
     authority: str = ""
-    """Of its identity, as in `IdentityStatus`; empty if the identity is not known."""
+    """The public key of the authority that signed its identity, in hexadecimal; empty if unknown."""
     serial: str = ""
+    """The serial number of its identity, in hexadecimal; empty if unknown."""
     issued_s: int = 0
+    """When its identity became valid, in Unix seconds; 0 if unknown."""
     ends_s: int = 0
+    """When its identity expires, in Unix seconds; 0 if unknown."""
+    stranded: int = 0
+    """For a gateway that has left the mesh: how many of its clients this gateway still holds a copy of. These
+    clients stayed with charon there, and would not fail over. 0 for every other gateway."""
 
 
 class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One client whose record this gateway holds."""
+    """A client that this gateway serves, or of which it holds a copy."""
 
     client: str
-    """Client id in hexadecimal."""
+    """The client ID, in hexadecimal. It stays the same across rekeys and failovers."""
     role: str
-    """owner, replica, or the state of a takeover under way."""
+    """`owner` if this gateway serves the client, `replica` if it holds a copy, or else the current step of a
+    takeover or planned move, such as `redirecting` or `held`."""
     owner: str
+    """The gateway that serves the client."""
     epoch: str
+    """Identifies the current ownership. The number before the dot rises with each change of owner."""
     sequence: int
-    """Of the record's version within the epoch."""
+    """The version of the client's state within the epoch."""
     remote: str
+    """The client's outer address and port."""
     virtual_addresses: tuple[str, ...]
+    """The client's virtual IPs."""
     children: int
+    """The number of CHILD_SAs."""
     replicas: tuple[str, ...]
+    """The gateways that were chosen to hold a copy."""
     acknowledged: int
-    """Of an owned client: replicas that acknowledged its latest version."""
+    """On the owner: how many replicas have acknowledged the latest version."""
     ike_spis: str = ""
-    """SPIs of the current IKE_SA, as `swanctl --list-sas` shows them."""
+    """The SPIs of the current IKE_SA, as `swanctl --list-sas` shows them."""
     inbound_spis: tuple[str, ...] = ()
-    """The gateway's inbound SPIs of the CHILD_SAs, the oldest first, in hexadecimal."""
+    """The gateway's inbound SPIs of the CHILD_SAs in hexadecimal, oldest first."""
     identity: str = ""
-    """As the client authenticated itself, by EAP if it did."""
+    """The client's IKE identity, or its EAP identity if it used EAP."""
     connection: str = ""
-    """The IKE daemon's name of the configuration that the client uses."""
+    """The name of the strongSwan connection that the client uses."""
     refusals: dict[str, str] = {}
-    """By gateway, why it could not take the client over: a word of `obstacles.py`, a colon, particulars. Of a
-    client of another gateway only this one's own refusal is known here."""
+    """By standby, why it cannot take the client over, as `REASON: details`. A replica knows only its own
+    refusal.
+
+    `replication/obstacles.py` has the reasons."""
     movable: bool | None = None
-    """Of an owned client: whether it is protected, that is, would fail over if this gateway died now."""
+    """On the owner: whether the client is protected, that is, would fail over if this gateway died now. None
+    on other gateways."""
     nat: str = ""
-    """Of an owned client behind a NAT, unless its gateway's address moves with it: `open` if it keeps the way
-    open from other gateways, `closed` if the NAT may keep them out."""
+    """On the owner, for a client behind NAT that does not use a service address: `open` if the client agent
+    keeps NAT pinholes open, `closed` if the NAT may drop a redirect. Otherwise empty."""
     unprotected_because: str = ""
-    """Why `movable` is False: a word of `obstacles.py` or `no-copy`, a colon, particulars."""
+    """Why the client is unprotected, as `REASON: details`; empty if it is protected."""
 
 
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
-    """What would become of a gateway's clients if it died now."""
+    """A prediction of what would happen to a gateway's clients if it failed now."""
 
     gateway: str
+    """The gateway whose failure is predicted."""
     clients: int
+    """How many clients it serves."""
     carried: dict[str, int]
-    """How many each other gateway would take over."""
+    """By standby, how many clients it would take over."""
     left: dict[str, int]
-    """How many nobody could, by reason: see `obstacles.py`, and `no-copy` for those whose copies are on their
-    way, or have nobody to go to."""
+    """By reason, how many clients would not fail over. `no-copy` means that no live standby has a usable
+    copy."""
     by: str = ""
-    """Who says so: the gateway itself, or another one by the copies that it keeps."""
+    """The gateway that made the prediction: the gateway itself, or another one from the copies that it
+    holds."""
     obstacle: str = ""
-    """Why no client of the gateway can fail over, including clients that gossipsa does not see."""
+    """Why no client of the gateway can fail over, including clients that gossipsa does not see; empty if
+    there is no such reason."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
-    """How far a gateway is with clients of others."""
+    """The progress of a takeover on this gateway."""
 
     done: int
-    """Clients that came here since it began."""
+    """Clients taken over since the takeover began."""
     waiting: int
-    """Others that this gateway works on, or that a nearer one may take."""
+    """Clients that this gateway is still working on, or that a nearer standby may take."""
     failed: int
-    """Those that did not answer, or could not be installed. They are tried again."""
+    """Clients that did not answer or could not be installed. They are retried."""
     a_second: int
-    """Clients that came in the last second."""
+    """Clients taken over in the last second."""
 
     def __str__(self) -> str:
         return f"{self.done} done, {self.waiting} waiting, {self.failed} failed, {self.a_second} a second"
 
 
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to `gossipsa status`."""
+    """The state of one gateway."""
 
     name: str
+    """The gateway's name."""
     boot: str
+    """Its instance ID, which changes each time the daemon starts."""
     identity: IdentityStatus
+    """Its mesh identity."""
     name_lost: bool = False
-    """True once a newer host has this name: this one says nothing any more, and serves the clients it has."""
+    """True if a newer host uses this gateway's identity. This gateway has then left the mesh, but still
+    serves the clients that it has."""
     members: tuple[MemberStatus, ...]
+    """The other gateways of the mesh."""
     clients: tuple[ClientStatus, ...]
+    """The clients that this gateway serves or holds a copy of."""
     copies: dict[str, int]
-    """Owned clients by number of acknowledged copies that could be used: "0", "1", "2", ..."""
+    """This gateway's clients, counted by their number of usable, acknowledged copies. The keys are `"0"`,
+    `"1"`, `"2"` and so on."""
     copies_since_s: dict[str, float] = {}
-    """For how long the worst of the clients with so many copies has had no more, if those are too few."""
+    """For each key of `copies` that means too few copies: the longest time in seconds for which a client has
+    had only that many."""
     roles: dict[str, int] = {}
-    """Clients whose record is here, by role."""
+    """The entries of `clients`, counted by `role`."""
     short_since_s: float | None = None
-    """For how long the worst of the owned clients has had fewer copies that can be used than it should have;
-    None if all clients have theirs. Those that no gateway could take count in `immovable`."""
+    """The longest time in seconds for which any of this gateway's clients has had too few usable copies; None
+    if all have enough. Clients that every standby refuses are counted in `immovable` instead."""
     counts: dict[str, int]
-    """How often each reported event happened since the start."""
+    """By event name, how often the event has happened since the daemon started."""
     draining: bool = False
-    """True while this gateway is being emptied."""
+    """True while this gateway is draining."""
     draining_because: tuple[str, ...] = ()
-    """Why it is, in words."""
+    """Why it is draining, in words."""
     settled: bool = True
-    """False while it is still being found out which clients an earlier boot left here."""
+    """False while the daemon is still finding out which clients its previous instance left on this host."""
     moving: int = 0
-    """Clients that are being moved to other gateways by plan, or are next, or went and are not quite gone."""
+    """Clients whose planned move is queued, in progress, or being cleaned up."""
     immovable: dict[str, int] = {}
-    """Unprotected own clients by reason (see `obstacles.py`), except those that only lack a copy. Reasons
-    other than refusals by replicas come from `rehearsal`, and are as old."""
+    """This gateway's unprotected clients by reason, except those that only lack a copy. The numbers may be a
+    few seconds old.
+
+    Reasons other than refusals by replicas come from `rehearsal`."""
     version: str = ""
-    """The release of gossipsa."""
+    """The version of gossipsa."""
     rehearsal: Rehearsal | None = None
-    """What would become of its clients if this gateway died now, a few seconds old; None after a start."""
+    """What would happen if this gateway failed now, a few seconds old; None right after a start."""
     addresses: tuple[AddressStatus, ...] = ()
-    """Service addresses: see docs/addresses.md."""
+    """The service addresses that this gateway knows."""
     takeover: TakeoverProgress | None = None
-    """While clients of others are taken over."""
+    """The progress of a takeover on this gateway; None if none is running."""
     findings: tuple[Finding, ...] = ()
-    """What the gateway found wrong with itself when it looked last, as `gossipsa doctor` does."""
+    """The problems and warnings from the gateway's last periodic check of itself, as in `gossipsa doctor`."""
     address_clashes: tuple[str, ...] = ()
-    """Virtual IPs that a client of this gateway shares with another client now; at most 64."""
+    """Virtual IPs that a client of this gateway currently shares with another client; at most 64."""
+    address: str = ""
+    """The address and port at which other gateways reach this gateway. Empty before version 0.3.0."""
 
     @property
     def owned(self) -> int:
-        """Own clients."""
+        """How many clients this gateway serves."""
         return sum(self.copies.values())
 
 
 class Happening(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that a gateway reported."""
+    """An event that a gateway reported."""
 
     number: int
-    """Counts all that this boot of the gateway reported."""
+    """The event's sequence number. Each instance of a daemon counts from 1."""
     ago_s: float
-    """By the gateway's own steady clock, when it was asked: clocks of two gateways need not agree."""
+    """How many seconds before the request the event happened. It is relative because the clocks of two
+    gateways may differ."""
     event: str
+    """The event's name."""
     own: str
-    """The gateway that reported it."""
+    """The gateway that reported the event."""
     gateway: str = ""
-    """The gateway that it is about."""
+    """The other gateway that the event is about; may be empty."""
     client: str = ""
-    """Client id in hexadecimal."""
+    """The ID of the client that the event is about, in hexadecimal; may be empty."""
     identity: str = ""
-    """Of the client, as in `ClientStatus`, if it is known."""
+    """That client's IKE or EAP identity, if it is known."""
     detail: str = ""
+    """More information for people. Its wording may change between versions."""
     count: int = 1
+    """How many clients, packets or repetitions the event stands for."""
     takeover: str = ""
-    """The same at all gateways for all that belongs to one takeover."""
+    """An ID that all events of one takeover share, on all gateways; empty for other events."""
 
 
 class CopyStatus(msgspec.Struct, frozen=True, kw_only=True):
     """One copy of a client, as the client's owner knows it."""
 
     gateway: str
+    """The replica."""
     usable: bool
-    """The gateway lives, has the latest version, and could take the client over."""
+    """True if the replica is alive, has the latest version, and could take the client over."""
     because: str = ""
-    """Why not: a word of `obstacles.py`, a colon, particulars; or that the copy is not there yet."""
+    """Why the copy is not usable: `REASON: details`, or a note that it has not arrived yet."""
 
 
 class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
-    """What one gateway knows of a client that somebody asks for."""
+    """What one gateway knows about a client."""
 
     own: str
-    """The gateway that says it."""
+    """The gateway that answered."""
     names: tuple[str, ...]
-    """Identity, virtual addresses and address of the client."""
+    """The client's identity, virtual IPs and outer address."""
     status: ClientStatus | None = None
-    """None for a client that is gone."""
+    """The client's state; None if it has disconnected."""
     since_s: float | None = None
-    """For how long it has been served here, if it is and that is known."""
+    """For how many seconds this gateway has served the client; None if it does not, or the time is
+    unknown."""
     copies: tuple[CopyStatus, ...] = ()
-    """Of an own client, in the order in which they take over."""
+    """On the owner: the copies, in the order in which their gateways would take over."""
     taker: str = ""
-    """Of an own client: who would take it over if this gateway died now. Empty if nobody could."""
+    """On the owner: the standby that would take the client over; empty if the client is unprotected."""
     history: tuple[Happening, ...] = ()
-    """The latest of what happened to it here, the oldest first."""
+    """The client's recent events on this gateway, oldest first."""
 
 
 class UnservedClient(msgspec.Struct, frozen=True, kw_only=True):
-    """A client whose gateway is dead, and that no other one serves yet, as one holder of a copy knows it."""
+    """A client of a dead gateway that has no new owner yet, as one replica knows it."""
 
     client: str
-    """Client id in hexadecimal."""
+    """The client ID, in hexadecimal."""
     identity: str
+    """The client's IKE or EAP identity."""
     remote: str
+    """The client's outer address."""
     owner: str
     """The dead gateway."""
     why: str
-    """`moving` while it is being taken over; `silent` if it was called and did not answer; else a word of
-    `obstacles.py`."""
+    """`moving` while it is being taken over, `silent` if it did not answer the redirect, or else the reason
+    why this gateway cannot take it over."""
     detail: str = ""
+    """More information for people."""
 
 
 class Unserved(msgspec.Struct, frozen=True, kw_only=True):
-    """Clients that nobody serves. The numbers of all gateways of the mesh add up."""
+    """Clients of dead gateways that have no new owner yet."""
 
     counts: dict[str, dict[str, int]]
-    """By dead gateway and reason, as in `UnservedClient`."""
+    """How many clients there are, by dead gateway and then by `why`. Each client is counted by one gateway
+    only, so the counts of all gateways can be added."""
     clients: tuple[UnservedClient, ...]
-    """Some of them, those first that nobody could take over. Other holders may name them too."""
+    """A sample, starting with clients that cannot be taken over. Other replicas may list the same clients."""
 
 
 class TakeoverMoment(msgspec.Struct, frozen=True, kw_only=True):
-    """Something about a dead gateway, and no client in particular."""
+    """An event of a takeover that concerns the dead gateway rather than one client."""
 
     ago_s: float
+    """How many seconds before the request the event happened."""
     event: str
+    """The event's name."""
     count: int = 1
+    """How many clients it concerns."""
     detail: str = ""
+    """More information for people."""
 
 
 class ClientCourse(msgspec.Struct, frozen=True, array_like=True):
-    """What became of one client, in seconds before now; None for what did not happen."""
+    """The timeline of one client in a takeover. Times are seconds before the request."""
 
     client: str
-    """The beginning of its id, in hexadecimal."""
+    """The start of the client ID, in hexadecimal."""
     called_s: float | None
+    """When the redirect was sent; None if it was not."""
     served_s: float | None
+    """When this gateway began to serve the client; None if it has not."""
     held_s: float | None
-    """It did not answer, or could not be installed: it is tried again."""
+    """When the attempt failed, because the client did not answer or could not be installed; None if it did
+    not fail."""
 
 
 class TakeoverAccount(msgspec.Struct, frozen=True, kw_only=True):
     """One takeover as one gateway saw it."""
 
     takeover: str
-    """As in `Happening`."""
+    """The takeover's ID, as in its events."""
     gateway: str
-    """The dead one."""
+    """The dead gateway."""
     own: str
-    """The gateway that tells it."""
+    """The gateway that answered."""
     moments: tuple[TakeoverMoment, ...]
+    """The events about the dead gateway."""
     clients: tuple[ClientCourse, ...]
-    """Those with which it did something."""
+    """The clients that this gateway worked on."""
     untold: int = 0
-    """How many clients there were too many to be remembered."""
+    """How many more clients there were, beyond those that are remembered."""

@@ -10,10 +10,10 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
 import pytest
+from examples.demo.mesh_authority import MeshAuthority
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from examples.demo.mesh_authority import MeshAuthority
 from gossipsa.config import load_configuration
 from gossipsa.config_table import key_of_field, parse_endpoint, settings_fields
 from gossipsa.core.settings import ReplicationSettings, TakeoverSettings
@@ -130,60 +130,99 @@ def test_gateway_behind_a_wildcard_says_where_it_is_reached(tmp_path: Path) -> N
     [
         ("", "gateway.listen: is missing"),
         ("[gateway]\n", "gateway.listen: is missing"),
-        (SMALLEST + "colour = 1", "gateway.colour: is no setting that gossipsa knows"),
-        (SMALLEST + "[colour]", "colour: is no setting that gossipsa knows"),
-        (SMALLEST + "[swim]\nprobe_interval_ns = 5", "swim.probe_interval_ns: is no setting"),
-        (SMALLEST + "[swim]\nrelays = 1.5", "swim.relays: must be a number, not a fraction"),
-        (SMALLEST + "[swim]\nrelays = true", "swim.relays: must be a number, not true or false"),
+        (SMALLEST + "colour = 1", "gateway.colour: is not a known setting; remove it"),
+        (SMALLEST + "[colour]", "colour: is not a known table"),
+        (SMALLEST + "capacty = 1", "gateway.capacty: is not a known setting; did you mean `capacity`?"),
         (
-            SMALLEST + '[swim]\nprobe_interval_ms = "1 s"',
-            "swim.probe_interval_ms: must be a number, not a text",
+            SMALLEST.replace("listen", "lisen"),
+            "gateway.lisen: is not a known setting; did you mean `listen`?",
         ),
+        (SMALLEST.replace("gateway", "gatway"), "gatway: is not a known table; did you mean `gateway`?"),
+        (SMALLEST + "seeds = []", "gateway.seeds: is in the wrong place; move it into [mesh]"),
+        ("replicas = 1\n" + SMALLEST, "replicas: is in the wrong place; move it into [replication]"),
+        (SMALLEST + "[swim]\nprobe_interval_ns = 5", "`probe_interval_ms`? Durations are in milliseconds"),
+        (SMALLEST + "[swim]\nprofle = 'wan'", "did you mean `profile`?"),
+        (SMALLEST + "[swim]\nrelays = 1.5", "swim.relays: is 1.5, but must be an integer"),
+        (SMALLEST + "[swim]\nrelays = true", "swim.relays: is true, but must be an integer"),
+        (SMALLEST + '[swim]\nprobe_interval_ms = "1 s"', 'probe_interval_ms: is "1 s", but must be a number'),
         (
             SMALLEST + '[swim]\nprofile = "lunar"',
             'swim.profile: is "lunar", but must be one of lan, wan, local',
         ),
-        (SMALLEST + "[swim]\nsuspicion_min_ms = 1", "swim: swim: suspicion_min_ns must leave two gossip"),
-        (SMALLEST + "[swim]\nrelay_attempts = 3", "swim.relay_attempts: must be a list, not a number"),
-        (SMALLEST + '[swim]\nrelay_attempts = ["3"]', "swim.relay_attempts[0]: must be a number"),
-        (SMALLEST + "[takeover]\nike_veto_ms = 110", "takeover: ike_veto_ns must outlast two"),
-        (SMALLEST + "[takeover]\nrekey_after_takeover = 1", "rekey_after_takeover: must be true or false"),
-        (SMALLEST + "[replication]\nreplicas = 5", "replication: replicas is 5, but must be 0 to 4"),
+        (
+            SMALLEST + "[swim]\nsuspicion_min_ms = 3000",
+            ".toml: swim.suspicion_min_ms: is 3000, but must not exceed suspicion_max_ms (1000); change one",
+        ),
+        (SMALLEST + "[swim]\nrelay_attempts = 3", "swim.relay_attempts: is 3, but must be a list"),
+        (
+            SMALLEST + '[swim]\nrelay_attempts = ["3"]',
+            'swim.relay_attempts[0]: is "3", but must be an integer',
+        ),
+        (
+            SMALLEST + "[takeover]\nike_veto_ms = 110",
+            "takeover.ike_veto_ms: is 110, but must be more than twice ike_probe_interval_ms (60)",
+        ),
+        (SMALLEST + "[takeover]\nhold_ms = 2.5", "takeover.hold_ms: is 2.5, but must be 1000 to 86400000"),
+        (SMALLEST + "[takeover]\nreturn_after_ms = 5", "return_after_ms: is 5, but must be 0, or 1000 to"),
+        (SMALLEST + "[takeover]\nredirect_retransmit_ms = [50]", "has 1 entry, but must have 2 to 32"),
+        (SMALLEST + "[takeover]\nrekey_after_takeover = 1", "takeover: is 1, but must be true or false"),
+        (SMALLEST + "[replication]\nreplicas = 5", "replication.replicas: is 5, but must be 0 to 4"),
         (SMALLEST + "capacity = -1", "gateway.capacity: is -1, but must be 0 to 1000000"),
         (SMALLEST.replace("10.0.2.2:7946", "10.0.2.2"), 'gateway.listen: "10.0.2.2" is not address:port'),
         (SMALLEST.replace("10.0.2.2", "example.org"), "does not begin with an IP address"),
-        (SMALLEST.replace("10.0.2.2", "0.0.0.0"), "gateway.advertise: 0.0.0.0:7946 is nowhere"),
-        (SMALLEST + "[kernel]\nrouting_protocol = 300", "kernel: routing_protocol must be 1 to 255"),
+        (SMALLEST.replace("10.0.2.2", "fd00::1"), 'must be written as "[fd00::1]:7946"'),
+        (SMALLEST.replace("10.0.2.2", "0.0.0.0"), "advertise: other gateways cannot connect to 0.0.0.0:7946"),
+        (
+            SMALLEST + "[kernel]\nrouting_protocol = 300",
+            "kernel.routing_protocol: is 300, but must be 1 to 255",
+        ),
+        (
+            SMALLEST + "[kernel]\nanswer_timeout_ms = 0",
+            "kernel.answer_timeout_ms: is 0, but must be positive",
+        ),
         (SMALLEST + "[kernel]\ncounters_interval_ms = 1", "kernel.counters_interval_ms: is 1, but must be"),
-        ('kernel = "memory"\n' + SMALLEST, 'kernel.backend: the in-memory kernel needs ike = "none"'),
+        ('kernel = "memory"\n' + SMALLEST, 'kernel.backend: is "memory", which cannot serve strongSwan'),
         ('kernel = "windows"\n' + SMALLEST, 'kernel: is "windows", but must be one of xfrm, memory'),
         ('ike = "libreswan"\n' + SMALLEST, 'ike: is "libreswan", but must be one of strongswan, none'),
-        ("ike = 5\n" + SMALLEST, "ike: must be a table, not a number"),
-        (SMALLEST + 'name = "a"', "gateway.name: is no setting that gossipsa knows"),
+        ("ike = 5\n" + SMALLEST, "ike: is 5, but must be a table"),
+        (SMALLEST + 'name = "a"', "gateway.name: is not a known setting"),
+        (SMALLEST + 'ike = "none"', "gateway.ike: is not a setting of [gateway]; move `ike = ...` above"),
+        (SMALLEST + "[[peers]]", "peers: is not a known setting"),
+        (SMALLEST + "[mesh]\nseeds = 5", "mesh.seeds: is 5, but must be a list"),
+        (SMALLEST + "[mesh]\nseeds = [5]", "mesh.seeds[0]: must be a string"),
+        (SMALLEST + '[mesh]\nseeds = ["b c"]', 'mesh.seeds[0]: "b c" is neither an IP address nor'),
+        (SMALLEST + '[mesh]\nseeds = ["0.0.0.0:1"]', 'mesh.seeds[0]: "0.0.0.0:1" is a wildcard address'),
         (
-            SMALLEST + 'ike = "none"',
-            "gateway.ike: is no setting that gossipsa knows in this table: `ike = ...`",
+            SMALLEST + f"[mesh]\nseeds = {1_025 * ['10.0.3.2:1']}",
+            "has 1025 entries, but at most 1024",
         ),
-        (SMALLEST + "[[peers]]", "peers: is no setting that gossipsa knows"),
-        (SMALLEST + "[mesh]\nseeds = 5", "mesh.seeds: must be a list, not a number"),
-        (SMALLEST + "[mesh]\nseeds = [5]", "mesh.seeds[0]: must be a text, not a number"),
-        (SMALLEST + '[mesh]\nseeds = ["b:1"]', 'mesh.seeds[0]: "b:1" does not begin with an IP address'),
-        (SMALLEST + '[mesh]\nseeds = ["0.0.0.0:1"]', "mesh.seeds[0]: 0.0.0.0:1 is nowhere"),
-        (SMALLEST + f"[mesh]\nseeds = {1_025 * ['10.0.3.2:1']}", "mesh.seeds: are 1025, but may be 1024"),
-        (SMALLEST + "[mesh]\nlabel = 5", "mesh.label: is no setting that gossipsa knows"),
-        (SMALLEST + '[ike]\ndaemon = "none"\nvici_path = "/x"', "ike.vici_path: is no setting"),
-        (SMALLEST + '[ike]\naddresses = ["::"]', "ike.addresses: must be addresses that clients can send to"),
-        (SMALLEST + '[ike]\naddresses = ["10.0.0.1", "10.0.0.2"]', "ike_addresses needs one address of each"),
-        (SMALLEST + '[ike]\naddresses = ["ten"]', "ike.addresses: 'ten' does not appear to be"),
-        (SMALLEST + "[ike]\naddresses = [5.5]", "ike.addresses: '5.5' does not appear to be"),
-        (SMALLEST + "[ike]\naddresses = [5]", "ike.addresses: '5' does not appear to be"),
-        (SMALLEST + "[ike]\nsegment_count = 17", "ike: segment_count is 17"),
+        (SMALLEST + "[mesh]\nlabel = 5", "mesh.label: is not a known setting"),
+        (SMALLEST + '[ike]\ndaemon = "none"\nvici_path = "/x"', "ike.vici_path: applies only with daemon ="),
+        (SMALLEST + '[ike]\naddresses = ["::"]', "ike.addresses: clients cannot connect to ::"),
+        (
+            SMALLEST + '[ike]\naddresses = ["10.0.0.1", "10.0.0.2"]',
+            "ike.addresses: has 10.0.0.1, 10.0.0.2, but",
+        ),
+        (SMALLEST + '[ike]\naddresses = ["ten"]', 'ike.addresses: "ten" is not an IP address'),
+        (SMALLEST + "[ike]\naddresses = [5.5]", "ike.addresses: 5.5 is not an IP address"),
+        (SMALLEST + "[ike]\naddresses = [5]", "ike.addresses: 5 is not an IP address"),
+        (SMALLEST + "[ike]\nsegment_count = 17", "ike.segment_count: is 17, but must be 1 to 16"),
+        (
+            SMALLEST + "[ike]\ncommand_timeout_ms = 1",
+            "ike.command_timeout_ms: is 1, but must be 100 to 600000",
+        ),
         (SMALLEST + '[log]\nlevel = "loud"', 'log.level: is "loud"'),
-        (SMALLEST + "[swim]\nprobe_interval_ms = inf", "swim.probe_interval_ms: is inf, and must be finite"),
-        (SMALLEST + "[swim]\nprobe_interval_ms = nan", "swim.probe_interval_ms: is nan, and must be finite"),
-        (SMALLEST + '[log]\nevents_file = "\\u0000"', "log.events_file: is no path"),
+        (
+            SMALLEST + "[swim]\nprobe_interval_ms = inf",
+            "swim.probe_interval_ms: is inf, but must be a number",
+        ),
+        (
+            SMALLEST + "[swim]\nprobe_interval_ms = nan",
+            "swim.probe_interval_ms: is nan, but must be a number",
+        ),
+        (SMALLEST + '[log]\nevents_file = "\\u0000"', "log.events_file: contains a NUL character"),
         ("name = ", "Invalid value"),
-        ("name = " + "[" * 5_000, "is nested too deeply"),
+        ("name = " + "[" * 5_000, "are nested too deeply"),
         ("name = " + "9" * 5_000, "Exceeds the limit"),
     ],
 )
@@ -263,5 +302,5 @@ def test_identity_for_another_key_is_refused(tmp_path: Path) -> None:
     authority.write_trust(tmp_path / "trust")
     authority.enrol("a", site="", zone="", key_file=tmp_path / "key", identity_file=tmp_path / "other")
     authority.enrol("b", site="", zone="", key_file=tmp_path / "b", identity_file=tmp_path / "identity")
-    with pytest.raises(ConfigurationError, match="identity: the identity of b was issued for another"):
+    with pytest.raises(ConfigurationError, match="the mesh identity of b was issued for another"):
         load_configuration(_write(tmp_path, SMALLEST + FILES)).keyring(unix_s=int(time.time()))

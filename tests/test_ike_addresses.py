@@ -106,7 +106,7 @@ def test_changes_of_the_host_are_followed_inside(tmp_path):
     [
         (f'addresses = ["{PRIVATE}"]\npublic_addresses = ["{V6}"]', "needs a local IPv6 address"),
         (f'public_addresses = ["{PUBLIC}", "{OTHER}"]', "at most one address of each family"),
-        ('public_addresses = ["0.0.0.0"]', "must be addresses that clients can send to"),
+        ('public_addresses = ["0.0.0.0"]', "clients cannot connect to 0.0.0.0"),
     ],
 )
 def test_unusable_public_addresses_are_refused(tmp_path, ike, complaint):

@@ -31,16 +31,16 @@ def test_any_editor_will_do(tmp_path: Path, data: bytes) -> None:
 @pytest.mark.parametrize(
     ("data", "complaint"),
     [
-        (TEXT.encode("latin-1"), "line 1: is not UTF-8: save the file so"),
-        (TEXT.replace(" = ", "\N{NO-BREAK SPACE}= ").encode(), "a no-break space is there"),
+        (TEXT.encode("latin-1"), "line 1: is not valid UTF-8; save the file as UTF-8"),
+        (TEXT.replace(" = ", "\N{NO-BREAK SPACE}= ").encode(), "contains a no-break space"),
         (
             TEXT.replace('"none"', "\N{LEFT DOUBLE QUOTATION MARK}none”").encode(),
-            "a curly quotation mark is there",
+            "contains a curly quotation mark",
         ),
         (f"{TEXT}capacity = 1{'0' * 400}\n".encode(), "gateway.capacity: "),
         (
             f"{TEXT}[takeover]\nhold_ms = 1{'0' * 400}\n".encode(),
-            "takeover.hold_ms: is a number of too many digits",
+            "takeover.hold_ms: is too large",
         ),
     ],
 )

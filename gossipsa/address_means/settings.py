@@ -1,4 +1,4 @@
-"""How service addresses come to this host, as the configuration says."""
+"""The settings for how this host attracts the traffic of its service addresses."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from ipaddress import ip_address
 
 from gossipsa.config_table import ConfigTable
 from gossipsa.core.settings import AddressSettings
-from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import IpAddress
+from gossipsa.setting_checks import SettingError, check_range
 
 KINDS = ("lan", "route", "command")
 INTERFACE_CHARACTERS_MAX = 15
@@ -20,38 +20,48 @@ class MeansSettings:
     """Settings of `[addresses]` that concern the host.
 
     Raises:
-        ConfigurationError: they do not go together.
+        ConfigurationError: the settings contradict each other.
     """
 
     by: str = "lan"
-    """`lan`: neighbours are told. `route`: a routing daemon announces it. `command`: a program moves it."""
+    """How traffic follows a service address to this gateway. `"lan"`: gossipsa sends gratuitous ARP or
+    neighbour advertisements, as VRRP does. `"route"`: gossipsa adds a route of `[kernel] routing_protocol`,
+    which your routing daemon announces. `"command"`: gossipsa runs `command`, for example to call a cloud
+    API."""
     interface: str = ""
-    """Which gets the addresses. Empty: on a LAN the one in whose network an address lies, for routes a dummy
-    device of our own, and beside a command the loopback device."""
+    """The interface to which service addresses are added. If empty, `"lan"` uses the interface whose network
+    contains the address, `"route"` uses a dummy device that gossipsa creates, and `"command"` uses the
+    loopback device."""
     command: tuple[str, ...] = ()
-    """Program and first arguments; `take` or `leave`, and the address, follow."""
+    """For `by = "command"`: the program and its first arguments. gossipsa appends `take ADDRESS EPOCH` or
+    `leave ADDRESS`."""
     command_timeout_s: float = 10.0
-    """How long one run may take; 100 ms to 10 min."""
+    """How long one run of `command` may take; 100 ms to 10 min."""
     command_attempts: int = 3
-    """How often it is tried; 1 to 20."""
+    """How many times `command` is run before the move counts as failed; 1 to 20."""
     linked: Mapping[IpAddress, tuple[IpAddress, ...]] = field(default_factory=dict, hash=False)
-    """For each service address, addresses on other LANs that move together with it."""
+    """For each service address, addresses on other LANs that move with it, as in a keepalived sync group.
+    Needs `by = "lan"`. Example: `{ "192.0.2.100" = ["10.0.0.100"] }`."""
 
     def __post_init__(self) -> None:
         if self.by not in KINDS:
-            raise ConfigurationError(f'by is "{self.by}", but must be one of {", ".join(KINDS)}')
+            raise SettingError("by", f'is "{self.by}", but must be one of {", ".join(KINDS)}')
         if len(self.interface) > INTERFACE_CHARACTERS_MAX or "/" in self.interface:
-            raise ConfigurationError(f'interface: "{self.interface}" is no name of an interface')
+            raise SettingError(
+                "interface",
+                f'"{self.interface}" is not an interface name; a name has at most '
+                f'{INTERFACE_CHARACTERS_MAX} characters and no "/"',
+            )
         if self.by == "command" and not self.command:
-            raise ConfigurationError('by = "command" needs a command')
+            raise SettingError("command", 'is missing; by = "command" needs a command that moves an address')
         if self.command and self.by != "command":
-            raise ConfigurationError(f'a command is of no use with by = "{self.by}"')
+            raise SettingError(
+                "command", f'is not used with by = "{self.by}"; remove it, or set by = "command"'
+            )
         if self.linked and self.by != "lan":
-            raise ConfigurationError(f'linked addresses need by = "lan", not by = "{self.by}"')
-        if not 0.1 <= self.command_timeout_s <= 600.0:
-            raise ConfigurationError("command_timeout_ms must be 100 to 600000")
-        if not 1 <= self.command_attempts <= 20:
-            raise ConfigurationError("command_attempts must be 1 to 20")
+            raise SettingError("linked", f'linked addresses need by = "lan", not by = "{self.by}"')
+        check_range("command_timeout_s", self.command_timeout_s, 0.1, 600.0)
+        check_range("command_attempts", self.command_attempts, 1, 20)
 
 
 def take_linked(table: ConfigTable, service: AddressSettings) -> dict[IpAddress, tuple[IpAddress, ...]]:

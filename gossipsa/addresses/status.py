@@ -1,4 +1,4 @@
-"""What an operator may see of a service address."""
+"""The state of a service address, as commands show it."""
 
 from __future__ import annotations
 
@@ -6,26 +6,31 @@ import msgspec
 
 
 class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One address, as this gateway knows it."""
+    """One service address, as this gateway knows it."""
 
     address: str
+    """The service address."""
     home: str = ""
-    """The gateway to which it belongs, if that has said so."""
+    """The gateway that has the address in `[addresses] own`; empty if unknown."""
     holder: str = ""
-    """Who holds it, or held it last. Empty if nobody does."""
+    """The gateway that holds the address, or held it last; empty if none does."""
     others: tuple[str, ...] = ()
-    """Who else holds it: in the end one of them keeps it."""
+    """Other gateways that hold the address at the same time. Only one of them will keep it."""
     since_s: int | None = None
-    """For how long."""
+    """For how many seconds the holder has had the address; None if unknown."""
     reason: str = ""
-    """Why: `home`, `taken` from a gateway that died, `passed` by plan, or `found` at the start."""
+    """Why the holder has it: `home` (it belongs there), `taken` (failover), `passed` (planned move), or
+    `found` (the host had it when gossipsa started)."""
     takers: tuple[str, ...] = ()
-    """Who takes it if its holder dies, the first one first."""
+    """The standbys for the address, in the order in which they would take it over."""
     pinned: bool = False
-    """True if it stays there as long as that gateway lives."""
+    """True if the address stays with its holder for as long as that gateway is alive."""
     state: str = "elsewhere"
-    """What this gateway does about it: see `states.py`."""
+    """What this gateway is doing with the address: `elsewhere` (nothing), `watched` (probing a suspected
+    holder), `asked` (claiming it from the other standbys), `yielded` (waiting for another standby), `taking`,
+    `held` or `leaving`."""
     clients: int | None = None
-    """How many clients speak to it, if it is held here; also those that are yet to be taken over."""
+    """If this gateway holds the address: how many clients use it, including those still to be taken over.
+    Otherwise None."""
     kept: dict[str, int] = {}
-    """By gateway, of how many of them it has the latest copy."""
+    """By gateway, for how many of those clients it has an up-to-date copy."""

@@ -1,4 +1,4 @@
-"""What the helper says, in the journal and to `gossipsa client status`."""
+"""The client agent's state, as it appears in the journal and in `gossipsa client status`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from gossipsa.errors import ConfigurationError
 
 LOOK_INTERVAL_S = 20.0
 """Between two looks at the connections, if strongSwan tells of no change; a report is written each time."""
-NO_STRONGSWAN = "strongSwan does not answer here: {error}. Start it, and the rest goes by itself."
+NO_STRONGSWAN = (
+    "Cannot connect to strongSwan: {error}. Start strongSwan; the client agent then connects automatically."
+)
 NO_CONNECTION = "No VPN connection is up."
 
 
@@ -21,32 +23,36 @@ class ConnectionReport(msgspec.Struct, frozen=True, kw_only=True):
     """One VPN connection."""
 
     name: str
+    """The connection's name in strongSwan."""
     gateway: str
-    """Address of the one that serves it now."""
+    """The address of the gateway that serves the connection now."""
     others: tuple[str, ...]
-    """Addresses of those that can reach this computer if that one fails."""
+    """The addresses of the standbys to which the agent keeps a NAT pinhole open."""
     answer: Answer
-    """Whether the gateway said which others there are."""
+    """Whether the gateway has listed its standbys: `given` if it has, `awaited` while the agent waits, and
+    `none` if it did not answer."""
     ticket: TicketStatus = TicketStatus.NONE
-    """With a ticket from this computer, others can take over that know nothing of the connection."""
+    """`kept` if the agent holds a ticket, with which a gateway that has no copy can take the connection over.
+    `brought` once the agent has presented the ticket to another gateway."""
     taker: str = ""
-    """Address of the gateway to which the ticket was brought."""
+    """The address of the gateway to which the ticket was presented; empty before that."""
     reason: str = ""
-    """Why there is no ticket."""
+    """Why the agent has no ticket; otherwise empty."""
 
 
 class ClientReport(msgspec.Struct, frozen=True, kw_only=True):
-    """What `gossipsa client status --json` prints, but for `written_s`."""
+    """The client agent's state. `gossipsa client status --json` prints it without `written_s`."""
 
     connections: tuple[ConnectionReport, ...] = ()
+    """The VPN connections that are up."""
     error: str = ""
-    """Why nothing is known of any connection."""
+    """Why strongSwan cannot be queried; empty if it can."""
     written_s: float = 0.0
-    """By the clock that stands still while the computer sleeps."""
+    """When the report was written, by the monotonic clock, which stops while the computer sleeps."""
 
 
 def read_report(file: Path, *, now_s: float) -> ClientReport | None:
-    """What the running helper says; None if none runs. Raises ConfigurationError."""
+    """The running agent's report; None if no agent is running. Raises ConfigurationError."""
     try:
         report = msgspec.json.decode(file.read_bytes(), type=ClientReport)
     except FileNotFoundError:
@@ -71,20 +77,22 @@ def sentences(report: ClientReport) -> Iterator[str]:
             continue
         yield f"{connection.name}: connected to {connection.gateway}. {_outlook(connection)}"
         if connection.reason:
-            yield f"{connection.name}: there is no ticket for other gateways: {connection.reason}."
+            yield f"{connection.name}: no failover ticket is available: {connection.reason}."
 
 
 def _outlook(connection: ConnectionReport) -> str:
     if connection.others:
         count = len(connection.others)
         who = "another gateway can" if count == 1 else f"{count} other gateways can"
-        ticket = " The ticket for that is kept here." if connection.ticket is TicketStatus.KEPT else ""
+        ticket = (
+            " The client agent holds a failover ticket." if connection.ticket is TicketStatus.KEPT else ""
+        )
         return f"If it fails, {who} take over: {', '.join(connection.others)}.{ticket}"
     if connection.answer is Answer.AWAITED:
-        return "It was asked which gateways would take over."
+        return "Waiting for the gateway to list its standbys."
     if connection.answer is Answer.GIVEN:
-        return "It names no other gateway that would need a way here."
+        return "The gateway lists no standby that needs a NAT pinhole."
     return (
-        "It does not say which gateways would take over. If you know one, name it: "
-        'gateways = ["vpn2.example.net"] in /etc/gossipsa/client.toml'
+        'The gateway did not list its standbys. If you know them, set gateways = ["vpn2.example.net"] in '
+        "/etc/gossipsa/client.toml"
     )

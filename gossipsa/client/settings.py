@@ -1,4 +1,4 @@
-"""What `gossipsa client` is told: nothing, as a rule."""
+"""The settings of the client agent, `gossipsa client`. Most clients need none."""
 
 from __future__ import annotations
 
@@ -16,21 +16,24 @@ _NAME = re.compile(r"[A-Za-z0-9_.:-]{1,253}")
 
 
 class ClientSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Fields as they stand in the file."""
+    """The keys of the client agent's configuration file."""
 
     gateways: tuple[str, ...] = ()
-    """Names or addresses of gateways that may take over, besides those that the own gateway tells."""
+    """Host names or addresses of gateways that may take this client over, in addition to those that its
+    current gateway reports; at most 16. The agent keeps a NAT pinhole open to each."""
     port: int = 4500
-    """At which strongSwan here sends and receives behind a NAT (`charon.port_nat_t`)."""
+    """The UDP port that strongSwan on this client uses for NAT traversal (`charon.port_nat_t`)."""
     vici_path: Path = Path("/run/charon.vici")
+    """The VICI socket of strongSwan on this client."""
     status_file: Path = STATUS_FILE
+    """The file in which the agent stores its state for `gossipsa client status`."""
 
 
 def load_client_settings(file: Path) -> ClientSettings:
-    """Reads the file; a missing one at the usual place says nothing. Raises ConfigurationError."""
+    """Reads the file; a missing file at the default path means the defaults. Raises ConfigurationError."""
     if file == CLIENT_FILE and not file.exists():
         return ClientSettings()
-    table = ConfigTable(read_toml(file), file=file)
+    table = ConfigTable(read_toml(file), file=file, known=lambda: {"": ClientSettings.__struct_fields__})
     default = ClientSettings()
     gateways = tuple(map(str, table.take("gateways", list, [])))
     for name in gateways:
@@ -38,7 +41,7 @@ def load_client_settings(file: Path) -> ClientSettings:
         if complaint:
             raise table.error("gateways", complaint)
     if len(gateways) > GATEWAYS_MAX:
-        raise table.error("gateways", f"has {len(gateways)} entries, but must have {GATEWAYS_MAX} at most")
+        raise table.error("gateways", f"has {len(gateways)} entries, but must have at most {GATEWAYS_MAX}")
     settings = ClientSettings(
         gateways=gateways,
         port=table.take_number("port", default.port, lowest=1, highest=65_535),

@@ -1,19 +1,6 @@
-"""The admin socket: one JSON object a line in each direction, for the operator on this host alone.
+"""The admin socket: one JSON object per line in each direction, for the operator on this host only.
 
-Requests: {"op": "status"}, {"op": "metrics"}, {"op": "drain"}, {"op": "undrain"}, {"op": "leave"},
-{"op": "restart"}, perhaps with the "program" of another release, whose answer is the end of the connection
-if it succeeds,
-{"op": "trust", "trust": "<base64 of a trust list>"}, {"op": "renew", "identities": "<as `gossipsa authority
-renew` wrote them>"}, {"op": "offer", "client": "<hex>", "state": "<base64 of the state as it travels>"}.
-Answers: the status; {"text": "..."}; {"ok": true}, perhaps with a "warning"; {"error": "..."}.
-{"op": "summary"} is answered with the status without its clients.
-
-Read-only, and answered for the whole mesh unless "alone" is true: {"op": "members"}, {"op": "doctor"},
-{"op": "explain", "about": "<name or address of a client>"}, {"op": "rehearse", "about": "<gateway>"},
-{"op": "events", "since": {"<gateway>": <number>}}, {"op": "unserved"}, {"op": "takeovers"}.
-
-One client is moved to the gateway that would take it over by {"op": "move", "client": "<hex>"}, and back by
-{"op": "call-back", "client": "<hex>", "about": "<gateway>"}. docs/commands.md has the fields of all answers.
+`admin_operations.py` lists the requests, and docs/reference/json.md describes them and their answers.
 """
 
 from __future__ import annotations
@@ -34,6 +21,7 @@ import msgspec
 import trio
 
 from gossipsa.core.effects import Report
+from gossipsa.daemon.admin_operations import OPERATIONS
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gateway_answers import EVENT_NUMBER_MAX
 from gossipsa.daemon.mesh_questions import MeshQuestions
@@ -64,40 +52,35 @@ class RequestError(GossipsaError):
 
 
 class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line from the operator."""
+    """One request on the admin socket. Each operation accepts only its own fields."""
 
     op: str
+    """The operation."""
     client: str | None = None
+    """A client ID in hexadecimal."""
     state: str | None = None
+    """The client's IKE and ESP state in the mesh's wire encoding, as base64."""
     trust: str | None = None
+    """A trust list in its wire encoding, as base64."""
     identities: str | None = None
+    """The contents of the file that `gossipsa authority renew` wrote."""
     address: str | None = None
+    """A service address."""
     action: str | None = None
+    """`move`, `pin` or `unpin`."""
     to: str | None = None
+    """The name of the gateway to which the service address moves."""
     # The core sends these two to other gateways, so they must fit the fields of `AskGateway`.
     about: Annotated[str, msgspec.Meta(max_length=512)] | None = None
+    """A client's name or address, or a gateway's name; at most 512 characters."""
     since: dict[str, Annotated[int, msgspec.Meta(ge=0, le=EVENT_NUMBER_MAX)]] | None = None
+    """By gateway name, the `number` of the last event already seen. Only later events are returned."""
     alone: bool = False
+    """If true, only this gateway answers, and no other is asked."""
     program: str | None = None
+    """The path of the gossipsa program to run, if it is not the one that is running."""
 
 
-_ARGUMENTS = {
-    "offer": ("client", "state"),
-    "trust": ("trust",),
-    "renew": ("identities",),
-    "address": ("address", "action", "to"),
-    "explain": ("about", "alone"),
-    "rehearse": ("about", "alone"),
-    "move": ("client",),
-    "call-back": ("client", "about"),
-    "events": ("since", "alone"),
-    "members": ("alone",),
-    "doctor": ("alone",),
-    "unserved": ("alone",),
-    "takeovers": ("alone",),
-    "restart": ("program",),
-}
-"""What each op takes; the others take nothing."""
 _QUESTIONS = frozenset(
     {"explain", "rehearse", "move", "call-back", "events", "members", "doctor", "unserved", "takeovers"}
 )
@@ -180,20 +163,22 @@ class AdminRequests:
             case "drain" | "undrain":
                 forgetful = await self._actions.drain(request.op == "drain")
                 if forgetful:
-                    return {"ok": True, "warning": f"not kept over a restart of gossipsa yet: {forgetful}"}
+                    return {
+                        "ok": True,
+                        "warning": f"applied, but could not be saved, so a restart would undo it: {forgetful}",
+                    }
             case "offer":
                 if self._actions.offer is None:
-                    raise RequestError('offer needs ike = "none": here clients come from the IKE daemon')
+                    raise RequestError(
+                        'the request `offer` needs ike = "none"; on this gateway, clients come from the '
+                        "IKE daemon"
+                    )
                 client, state = _decode_offer(request)
                 await self._actions.offer(client, state)
             case op if op in _QUESTIONS and self._actions.questions is not None:
                 return await self._ask(self._actions.questions, request)
             case _:
-                raise RequestError(
-                    f"no such op: {request.op[:64]}; there are status, summary, metrics, offer, trust, "
-                    "renew, address, drain, undrain, leave, restart, explain, rehearse, move, call-back, "
-                    "events, members, doctor, unserved, takeovers"
-                )
+                raise RequestError(f"no such op: {request.op[:64]}; valid ops are {', '.join(OPERATIONS)}")
         return {"ok": True}
 
     async def _ask(self, questions: MeshQuestions, request: Request) -> object:
@@ -201,7 +186,9 @@ class AdminRequests:
         match request.op:
             case "explain":
                 if not request.about:
-                    raise RequestError("explain needs about: the name or an address of a client")
+                    raise RequestError(
+                        "the request `explain` needs the field `about`: a client's name or address"
+                    )
                 return await questions.ask_mesh("explain", subject=request.about, alone=request.alone)
             case "rehearse":
                 return await questions.rehearse_death(request.about, alone=request.alone)
@@ -211,7 +198,7 @@ class AdminRequests:
             case "call-back":
                 client = _decode_client(request.client or "")
                 if not await questions.call_back(client, gateway=request.about or ""):
-                    raise RequestError(f"{request.about} does not give that client back")
+                    raise RequestError(f"{request.about} refused to move the client back, or did not answer")
                 return {"ok": True}
             case "events":
                 return await questions.ask_mesh("events", since=request.since, alone=request.alone)
@@ -295,17 +282,19 @@ class AdminServer:
                 with trio.fail_after(_IDLE_S):
                     await stream.send_all(answer + b"\n")
             if len(buffer) > REQUEST_BYTES_MAX:
-                too_long = msgspec.json.encode({"error": f"a request has at most {REQUEST_BYTES_MAX} bytes"})
+                too_long = msgspec.json.encode(
+                    {"error": f"a request must have at most {REQUEST_BYTES_MAX} bytes"}
+                )
                 with trio.fail_after(_IDLE_S):
                     await stream.send_all(too_long + b"\n")
                 return
 
 
 def _check_arguments(request: Request) -> None:
-    taken = _ARGUMENTS.get(request.op, ())
+    taken = OPERATIONS[request.op].arguments if request.op in OPERATIONS else ()
     for field in msgspec.structs.fields(Request)[1:]:
         if getattr(request, field.name) != field.default and field.name not in taken:
-            raise RequestError(f"{request.op[:64]} takes no {field.name}")
+            raise RequestError(f"the request {request.op[:64]} does not accept the field {field.name}")
 
 
 def _decode_request(line: bytes) -> Request:
@@ -325,7 +314,7 @@ def _decode_trust(request: Request) -> bytes:
     try:
         return base64.b64decode(request.trust or "", validate=True)
     except (ValueError, binascii.Error):
-        raise RequestError("trust is base64") from None
+        raise RequestError("trust: must be base64") from None
 
 
 def _decode_client(text: str) -> ClientId:
@@ -340,12 +329,12 @@ def _decode_client(text: str) -> ClientId:
 
 def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:
     if request.client is None or request.state is None:
-        raise RequestError("offer needs client and state")
+        raise RequestError("the request `offer` needs the fields `client` and `state`")
     try:
         client = bytes.fromhex(request.client)
         state = base64.b64decode(request.state, validate=True)
     except (ValueError, binascii.Error):
-        raise RequestError("client is hexadecimal, state is base64") from None
+        raise RequestError("client must be hexadecimal, and state must be base64") from None
     if len(client) != CLIENT_ID_BYTES:
         raise RequestError(f"client has {len(client)} bytes, but must have {CLIENT_ID_BYTES}")
     try:
@@ -353,7 +342,7 @@ def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:
     except MessageDecodeError as error:
         raise RequestError(f"state: {error}") from None
     if not decoded.ike_sas:
-        raise RequestError("state: no IKE_SA")
+        raise RequestError("state: must contain an IKE_SA")
     return ClientId(client), decoded
 
 
@@ -383,13 +372,18 @@ def _remove_stale(path: Path) -> None:
     """
     try:
         if not stat.S_ISSOCK(path.lstat().st_mode):
-            raise ConfigurationError(f"admin.socket: {path} is there and no socket")
+            raise ConfigurationError(
+                f"admin.socket: {path} exists and is not a socket; remove it, or choose another path"
+            )
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
             code = probe.connect_ex(str(path))
         if code == errno.ECONNREFUSED:
             path.unlink()
         elif code == 0:
-            raise ConfigurationError(f"admin.socket: another gossipsa answers on {path}")
+            raise ConfigurationError(
+                f"admin.socket: another gossipsa is already running on {path}; stop it, or use `gossipsa "
+                "restart`"
+            )
     except FileNotFoundError:
         return
     except OSError as error:

@@ -15,6 +15,7 @@ from gossipsa.identifiers import Endpoint
 _PLACES = {
     "gateway.mesh_endpoint": "gateway.advertise",
     "gateway.seeds": "mesh.seeds",
+    "seed_names": "mesh.seeds",
     "gateway.ike_addresses": "ike.addresses",
     "gateway.translated_ike_addresses": "ike.addresses",
     "public_ike_addresses": "ike.public_addresses",
@@ -33,13 +34,15 @@ _PLACES = {
     "finds_ike_addresses": "ike.addresses",
     "ike_probe_port": "ike.probe_port",
     "counters_interval_s": "kernel.counters_interval_ms",
+    "gateway.addresses": "addresses",
+    "address_means": "addresses",
     "admin_socket": "admin.socket",
     "metrics_listen": "metrics.listen",
 }
-"""Where a part of the configuration stands in the file, if not where its name says."""
+"""The key in the file of each field whose name differs from it."""
 _CHOICES = {"ike": "ike.daemon", "kernel": "kernel.backend"}
 _NAMED_MAX = 4
-"""Of one table; a changed profile changes many settings."""
+"""How many changed keys of one table are named. A changed profile changes many."""
 
 
 def changed_settings(before: Configuration, after: Configuration) -> tuple[str, ...]:

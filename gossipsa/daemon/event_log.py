@@ -34,23 +34,28 @@ _SYNTAX = re.compile(r'[ "=\\]')
 
 
 class EventLine(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """One line of the events file, and of the log in JSON format."""
+    """One line of the events file, or of the log in JSON format. Empty fields are left out."""
 
     time: float
-    """Seconds since the epoch."""
+    """When the event happened, in Unix seconds."""
     monotonic_ns: int
+    """The same moment on the host's monotonic clock, in nanoseconds."""
     level: str
+    """`debug`, `info`, `warning` or `error`."""
     event: str
-    """Name of the event; `log` for a message of a logger."""
+    """The event's name, or `log` for a free-form log message."""
     own: str = ""
-    """Name of this gateway."""
+    """The gateway that wrote the line."""
     gateway: str = ""
-    """The gateway that the event is about."""
+    """The other gateway that the event is about."""
     client: str = ""
-    """Client id in hexadecimal."""
+    """The ID of the client that the event is about, in hexadecimal."""
     detail: str = ""
+    """More information for people. Its wording may change between versions."""
     count: int = 1
+    """How many clients, packets or repetitions the line stands for. The default is 1."""
     logger: str = ""
+    """For `log`: the Python module that wrote the message."""
 
 
 def format_text(line: EventLine) -> str:
@@ -176,7 +181,12 @@ class EventLog:
         if trouble.error:
             self.report(Report(event="lines-dropped", detail=f"{what}: {trouble.error}"))
         else:
-            self.report(Report(event="lines-written-again", detail=f"{what}: {trouble.lost} lines were lost"))
+            self.report(
+                Report(
+                    event="lines-written-again",
+                    detail=f"{what}: writing works again (lines lost: {trouble.lost})",
+                )
+            )
 
     def _write(self, line: EventLine) -> None:
         self._lines.write(self._stream, self._encode(line) if self._format == "json" else format_text(line))

@@ -33,6 +33,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     """One gateway's answer to `explain`."""
 
     clients: tuple[ClientExplanation, ...]
+    """The matching clients; at most 16."""
 
 
 class Events(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,12 +42,14 @@ class Events(msgspec.Struct, frozen=True, kw_only=True):
     boot: str
     """The instance ID. Each instance numbers its events from 1."""
     events: tuple[Happening, ...]
+    """The events, oldest first; at most 512."""
 
 
 class Takeovers(msgspec.Struct, frozen=True, kw_only=True):
     """One gateway's answer to `takeovers`."""
 
     takeovers: tuple[TakeoverAccount, ...]
+    """The recent takeovers in which this gateway took part."""
 
 
 class _Agreement(msgspec.Struct, frozen=True, kw_only=True):

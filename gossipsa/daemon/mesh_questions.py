@@ -57,18 +57,18 @@ class UnknownGatewayError(GossipsaError):
 
 
 class MeshAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """What the gateways of the mesh answer, this one included."""
+    """The answers of all gateways that were asked, including this one."""
 
     answers: dict[str, Any]
-    """By gateway."""
+    """Each gateway's answer, by gateway name."""
     silent: tuple[str, ...] = ()
     """Live gateways that did not answer in time, refused, or gave an invalid answer."""
     invalid: tuple[str, ...] = ()
-    """Those of `silent` whose answer was invalid."""
+    """The gateways in `silent` whose answer was invalid."""
     older: tuple[str, ...] = ()
-    """Gateways of a release that cannot be asked."""
+    """Gateways whose version is too old to be asked."""
     not_asked: int = 0
-    """How many there were too many."""
+    """How many gateways were skipped because only the nearest 256 are asked."""
 
 
 class MeshQuestions:
@@ -167,7 +167,7 @@ class MeshQuestions:
             case "takeovers":
                 return Takeovers(takeovers=self._inspection.takeovers(now_ns=now_ns))
             case _:
-                return {"error": f"this release knows nothing of {question.topic}"}
+                return {"error": f"this version of gossipsa does not support the query {question.topic}"}
 
     async def move(self, client: ClientId) -> None:
         """Has an own client go to the gateway that would take it over."""
@@ -184,9 +184,9 @@ class MeshQuestions:
         try:
             wanted = ClientId(bytes.fromhex(client))
         except ValueError:
-            return {"error": "that is no client's id"}
+            return {"error": "invalid client ID"}
         if not self._inspection.was_given_by(wanted, sender):
-            return {"error": "that client did not come from there, or is not here"}
+            return {"error": "the client is not here, or was not moved here from the requesting gateway"}
         await self._tell(MoveClient(client=wanted, to=sender))
         return {"ok": True}
 
@@ -200,7 +200,9 @@ class MeshQuestions:
         UnknownGatewayError."""
         name = GatewayName(gateway or self._inspection.name)
         if not self._inspection.knows(name):
-            raise UnknownGatewayError(f"no gateway of the mesh is called {name[:64]}")
+            raise UnknownGatewayError(
+                f"the mesh has no gateway named {name[:64]}; `gossipsa members` lists them"
+            )
         peers = dict(self._inspection.live_peers())
         if peers.get(name) and not alone:
             question = AskGateway(number=0, topic="rehearse", subject=name)

@@ -43,77 +43,92 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """Something that is wrong, or soon will be."""
 
     check: Check
+    """The check that found it."""
     severity: str = "warning"
     """`problem` if clients cannot be served or cannot fail over now; otherwise `warning`."""
     gateway: str = ""
     """The gateway concerned; empty for the one that was examined."""
     cause: str
+    """What is wrong."""
     remedy: str
+    """What to do about it."""
 
 
 class NotChecked(msgspec.Struct, frozen=True, kw_only=True):
     """Checks that could not run, wholly or in part."""
 
     checks: tuple[str, ...]
-    """Values of `Check`, or subjects of a later release."""
+    """The checks concerned, named as in a finding's `check`. A newer version may use other names."""
     gateway: str = ""
     """The gateway concerned; empty for the one that was examined."""
     reason: str
+    """Why the checks could not run."""
     remedy: str = ""
+    """What to do so that they can run; may be empty."""
     required: bool = False
-    """True if there is no telling whether failover works without these checks: `doctor` then fails."""
+    """True if it is unknown whether failover works without these checks. `doctor` then fails."""
 
 
 class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a connection that must be the same on other gateways."""
 
     ike_version: str = ""
+    """The IKE version, as charon reports it."""
     children: dict[str, str] = {}
     """The mode of each child, by name."""
     local_identity: str = ""
-    """Empty if charon uses its address, or an older release does not say."""
+    """The gateway's IKE identity. Empty if charon uses its address, or an older version does not report
+    it."""
     reauth_s: int = 0
+    """The reauthentication interval in seconds; 0 for none."""
 
 
 class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that must agree between gateways, or must differ."""
 
     unix_s: float
-    """The time by this host's clock."""
+    """The time by this host's clock, in Unix seconds."""
     charon_version: str = ""
-    """Empty if charon did not answer. Connections, pools and algorithms are then empty too."""
+    """charon's version. Empty if charon did not answer; connections, pools and algorithms are then empty
+    too."""
     connections: dict[str, ConnectionDigest] = {}
+    """The connections that charon has loaded, by name."""
     pools: dict[str, str] = {}
     """The network or range of each pool, by name."""
     mtu: int = 0
-    """Of the interface with the mesh address; 0 if unknown."""
+    """The MTU of the interface with the mesh address; 0 if unknown."""
     algorithms: tuple[str, ...] = ()
-    """Those that both charon and gossipsa support, by charon's names."""
+    """The algorithms that both charon and gossipsa support, by charon's names."""
     ike_ports: tuple[int, ...] = ()
     """charon's UDP ports; empty if unknown."""
     probe_port: int = 0
     """The port to which this gateway sends liveness probes; 0 if unknown."""
     service_addresses: tuple[str, ...] = ()
-    """`own` of `[addresses]`."""
+    """The setting `[addresses] own`."""
     takes: tuple[str, ...] | None = None
-    """`takes` of `[addresses]`; None if an older release does not say."""
+    """The setting `[addresses] takes`; None if an older version does not report it."""
     linked: dict[str, tuple[str, ...]] = {}
+    """The setting `[addresses] linked`."""
     forwards: tuple[int, ...] | None = None
     """The IP versions that the host forwards; None if unknown."""
     has_updown: bool = False
     """True if a child has an updown script, which may open the firewall for each client."""
     accepts_first_release: bool = False
-    """True until `authority end-upgrade`."""
+    """True while the trust list still admits the weaker handshake of version 0.1.0, that is, until `gossipsa
+    authority end-upgrade`."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):
     """The result of examining one gateway."""
 
     findings: tuple[Finding, ...]
+    """The problems and warnings that were found."""
     digest: GatewayDigest
+    """The settings that `doctor` compares between gateways."""
     checked: tuple[str, ...] | None = None
-    """The checks that ran completely. None if an older release does not say."""
+    """The checks that ran completely. None if an older version does not report them."""
     not_checked: tuple[NotChecked, ...] = ()
+    """The checks that could not run."""
 
 
 Outcome = Finding | NotChecked

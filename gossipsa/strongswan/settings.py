@@ -1,4 +1,4 @@
-"""Settings of the adapter; most mirror what charon's own configuration says."""
+"""Settings of the adapter; most must match a setting in strongswan.conf."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpNetwork
+from gossipsa.setting_checks import SettingError, check_range
 from gossipsa.strongswan.segments import SEGMENTS_MAX
 
 HA_PORT = 4510
@@ -40,42 +40,50 @@ class CharonSettings:
     """
 
     vici_path: Path = Path("/run/charon.vici")
-    """charon.plugins.vici.socket, a Unix socket."""
+    """charon's VICI socket (`charon.plugins.vici.socket`)."""
     ha_local: Endpoint = HA_LOCAL
-    """Our end of the HA plugin's link: charon.plugins.ha.remote."""
+    """gossipsa's end of the link to charon's `ha` plugin (`charon.plugins.ha.remote`). Keys cross this link
+    unencrypted. gossipsa-ha-guard.service keeps local users away from it, but only on port 4510 in
+    127.0.0.0/8."""
     ha_remote: Endpoint = HA_REMOTE
-    """Charon's end: charon.plugins.ha.local."""
+    """charon's end of the same link (`charon.plugins.ha.local`)."""
     segment_count: int = 1
-    """charon.plugins.ha.segment_count, 1 to 16. 16 is advised: with 1, each activation makes charon ignore
-    all its clients for a moment, and also activates imported clients whose turn has not come."""
+    """Must equal `charon.plugins.ha.segment_count`; 1 to 16. Set both to 16. With 1, every takeover makes
+    charon ignore all its clients for some milliseconds, and also activates imported clients that have not
+    confirmed the redirect yet."""
     receive_buffer_bytes: int = 8 << 20
-    """Of our HA socket; 64 KiB to 1 GiB. A client that connects costs about 5 KiB of it, until it is read."""
+    """The receive buffer of the socket for HA messages; 64 KiB to 1 GiB. Each client that connects uses about
+    5 KiB of it until gossipsa has read the messages."""
     ha_message_bytes_max: int = 2048
-    """charon.plugins.ha.buflen, 512 to 65507: charon throws away longer messages."""
+    """Must equal `charon.plugins.ha.buflen`; 512 to 65507. charon discards longer HA messages, so a client
+    whose state does not fit is unprotected."""
     address_pools: tuple[IpNetwork, ...] = ()
-    """What charon.plugins.ha.pools has. Addresses of clients that moved away are kept out of these."""
+    """The networks in `charon.plugins.ha.pools`. gossipsa keeps these pools from leasing the virtual IP of a
+    client that has moved to another gateway."""
     command_timeout_ns: int = 10 * 10**9
-    """For the next word of a VICI answer, and for charon to read what it was sent; 100 ms to 10 min."""
+    """How long to wait for the next part of a VICI response, and for charon to read an HA message; 100 ms to
+    10 min."""
     connections_wait_ns: int = 5 * 10**9
-    """How long an import waits for charon, just started, to load its connections; 0 to 10 min."""
+    """How long gossipsa waits for a freshly started charon to load its connections before it imports clients;
+    0 to 10 min."""
     adoption_wait_ns: int = 10 * 10**9
-    """How long HA messages wait, unread, for `adopt_clients` after our start; 0 to 10 min."""
+    """After gossipsa starts, how long it leaves charon's HA messages unread while it learns from the mesh
+    which clients are its own; 0 to 10 min."""
     listing_sas_max: int = 32
-    """Up to this many IKE_SAs in charon, imports and activations are checked against a list of all, which
-    takes some 0.1 to 0.2 ms for each; 0 to 1,000,000. With more, it is enough that charon read everything."""
+    """While charon has at most this many IKE_SAs, gossipsa verifies each import and activation by listing
+    them all; 0 to 1000000. With more, listing is too slow, and gossipsa only checks that charon has read the
+    messages."""
 
     def __post_init__(self) -> None:
-        _check("segment_count", self.segment_count, 1, SEGMENTS_MAX)
-        _check("receive_buffer_bytes", self.receive_buffer_bytes, 64 << 10, 1 << 30)
-        _check("ha_message_bytes_max", self.ha_message_bytes_max, 512, 65_507)
-        _check("command_timeout_ns", self.command_timeout_ns, 100 * 10**6, 600 * 10**9)
-        _check("connections_wait_ns", self.connections_wait_ns, 0, 600 * 10**9)
-        _check("adoption_wait_ns", self.adoption_wait_ns, 0, 600 * 10**9)
-        _check("listing_sas_max", self.listing_sas_max, 0, 1_000_000)
+        check_range("segment_count", self.segment_count, 1, SEGMENTS_MAX)
+        check_range("receive_buffer_bytes", self.receive_buffer_bytes, 64 << 10, 1 << 30)
+        check_range("ha_message_bytes_max", self.ha_message_bytes_max, 512, 65_507)
+        check_range("command_timeout_ns", self.command_timeout_ns, 100 * 10**6, 600 * 10**9)
+        check_range("connections_wait_ns", self.connections_wait_ns, 0, 600 * 10**9)
+        check_range("adoption_wait_ns", self.adoption_wait_ns, 0, 600 * 10**9)
+        check_range("listing_sas_max", self.listing_sas_max, 0, 1_000_000)
         if self.ha_local.address.version != self.ha_remote.address.version:
-            raise ConfigurationError("ha_local and ha_remote are of different address families")
-
-
-def _check(name: str, value: int, low: int, high: int) -> None:
-    if not low <= value <= high:
-        raise ConfigurationError(f"{name} is {value}; it has to be from {low} to {high}")
+            raise SettingError(
+                "ha_local",
+                f"is {self.ha_local}, but must have the same address family as ha_remote ({self.ha_remote})",
+            )

@@ -1,6 +1,6 @@
 """Timing and bounds of the membership protocol, and the profiles shipped.
 
-All members of a mesh use the same profile; a mesh of mixed profiles works, as slow as its slowest.
+The first paragraph of each field's docstring is its description in docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from gossipsa.errors import ConfigurationError
+from gossipsa.setting_checks import broken_rule
 from gossipsa.swim.messages import EVIDENCE_MAX, STATE_PARTS_MAX, UPDATES_MAX
 
 MILLISECOND_NS = 1_000_000
@@ -24,132 +24,155 @@ class SwimSettings:
     """Every duration is in nanoseconds. Impossible combinations raise ConfigurationError."""
 
     probe_interval_ns: int = 500 * MILLISECOND_NS
-    """SWIM's protocol period: without neighbours, the time between two probes of the round robin."""
+    """The SWIM protocol period: the time between two probes when the gateway probes all members in turn."""
     watch_interval_ns: int = 110 * MILLISECOND_NS
-    """Silence of a watched gateway after which it is probed. Shorter detects sooner and costs packets.
-    More than three share the probes of three: see `watch_interval_among`."""
+    """A gateway watches the gateways whose copies it holds, and probes each after this much silence. A
+    shorter interval detects failures sooner and costs packets. If more than three are watched, they share the
+    probe rate of three.
+
+    See `watch_interval_among`."""
     watched_max: int = 6
-    """Gateways watched at once; more are ignored."""
+    """How many gateways are watched at once. Any others are probed only in turn."""
     neighbours: int = 2
-    """Members next to us in the circle, each probed when it was silent for a protocol period, or longer
-    while we are not well. With 0 there is the round robin only, as in SWIM."""
+    """How many adjacent members in the ring of all members are probed whenever they have been silent for a
+    protocol period. With 0, members are probed only in turn, as in plain SWIM."""
 
     ping_attempts: int = 8
-    """Pings of one probe before it fails. At 25 % loss each way nearly one in two is lost: 6 at least."""
+    """How many pings a probe sends before it fails. Use at least 6 to tolerate 25% packet loss in each
+    direction."""
     ping_gap_ns: int = 16 * MILLISECOND_NS
-    """Time between the pings of one probe after the first repetition."""
+    """The time between the pings of one probe, from the second ping on."""
     ack_wait_initial_ns: int = 100 * MILLISECOND_NS
-    """Wait for the first answer of a gateway whose round-trip time was never measured."""
+    """How long to wait for an answer from a gateway whose round-trip time is not yet known."""
     ack_wait_min_ns: int = 40 * MILLISECOND_NS
-    """Least wait for an answer: what a healthy but busy host may take to schedule its daemon."""
+    """The shortest wait for an answer. It must cover the time that a healthy but busy host takes to schedule
+    gossipsa."""
     ack_wait_max_ns: int = 400 * MILLISECOND_NS
-    """Longest wait for an answer, however slow the path was measured."""
+    """The longest wait for an answer, however long the measured round-trip time is."""
     relays: int = 3
-    """Members asked for an indirect probe, each time (SWIM's k)."""
+    """How many other members are asked to ping a silent gateway on this gateway's behalf (SWIM's k)."""
     relay_attempts: tuple[int, ...] = (3, 6)
-    """The attempts of a probe, counted from 1, with which relays are asked."""
+    """The pings of a probe, counted from 1, with which relays are asked too."""
     stream_attempt: int = 3
-    """The attempt of a probe, counted from 1, with which the target is asked over its stream; 0: never."""
+    """The ping of a probe, counted from 1, that is also sent over TCP; 0 for none."""
     stream_check_interval_ns: int = 15 * SECOND_NS
-    """Time between two trials of the streams: of those whose state we share, and of one random member.
-    One that fails is tried in every protocol period."""
+    """How often the TCP path is tested to the gateways that share client state with this one, and to one
+    random member. A path that fails is tested again in every protocol period."""
     probes_max: int = 64
-    """Probes under way at once, those made for others included."""
+    """How many probes may be in progress at once, including those relayed for other members."""
     late_ack_ns: int = 2 * SECOND_NS
-    """How long an answer is still recognised: it shows that the path is slower than believed."""
+    """How long a late answer is still accepted, as evidence that the path is slower than measured."""
 
     suspicion_min_ns: int = 200 * MILLISECOND_NS
-    """Time a suspect has to refute, however many confirm the suspicion."""
+    """How long a suspected gateway has to prove that it is alive, once enough members have confirmed the
+    suspicion. Raise this if hosts that stall briefly are declared dead; failover is slower by as much."""
     suspicion_max_ns: int = 1_000 * MILLISECOND_NS
-    """Time a suspect has to refute when nobody confirms."""
+    """How long a suspected gateway has to prove that it is alive if no other member confirms the
+    suspicion."""
     confirmations: int = 2
-    """Independent confirmations that bring the timeout down to the minimum (Lifeguard's K)."""
+    """How many independent confirmations shorten the suspicion from `suspicion_max_ns` to `suspicion_min_ns`
+    (Lifeguard's K)."""
     witnesses_min: int = 2
-    """Members that must have found another one silent before anybody takes it for dead, up to 3. With 1 every
-    single member can have any other one taken for dead, as in SWIM (DSN 2002)."""
+    """How many members must have found a gateway silent before it is declared dead; 1 to 3. With 1, a single
+    faulty member can have any other declared dead, as in plain SWIM."""
     second_look: bool = True
-    """Look for ourselves before we believe others: verdicts are checked, suspects are asked, and what they
-    answer counts against suspicions. Without it others are believed, as in SWIM."""
+    """Whether this gateway probes a suspected or dead gateway itself before it believes other members. If
+    false, their reports are believed, as in plain SWIM."""
     buddy: bool = True
-    """Tell a suspect so with every packet to it (Lifeguard, arXiv 1707.00788 section IV.C)."""
+    """Whether every packet to a suspected gateway tells it of the suspicion, so that it can refute sooner
+    (Lifeguard's buddy system)."""
     second_opinions: int = 8
-    """Members that probe a suspect at once, on average, when they hear of a suspicion."""
+    """How many members, on average, probe a gateway immediately when they hear that it is suspected."""
 
     gossip_interval_ns: int = 50 * MILLISECOND_NS
-    """Time between packets sent only to spread news; none are sent when there is no news."""
+    """The time between gossip rounds. No gossip is sent while there are no updates."""
     gossip_fanout: int = 3
-    """Members told with each of them."""
+    """How many members receive each gossip round."""
     retransmissions: int = 2
-    """An update is sent this many times log2 of the number of members, rounded up, by each member."""
+    """Each member sends an update this many times the base-2 logarithm of the mesh size, rounded up."""
     encoded_bytes_max: int = 1_330
-    """Largest packet that goes as a datagram, before sealing: sealed, it fits 1,400 bytes."""
+    """The largest membership message that is sent over UDP, in bytes before encryption; at least 1325. The
+    default fits into 1400 bytes when encrypted. Larger messages use TCP."""
     encoded_bytes_anywhere: int = 1_190
-    """News fill packets with probes up to here: sealed and with headers, these pass on every path of IPv6."""
+    """Updates are added to probe packets up to this size in bytes. With encryption and headers, the default
+    fits the minimum MTU of IPv6."""
 
     state_datagrams_max: int = 8
-    """A full state that needs more datagrams than this goes over a stream."""
+    """A full member list that needs more UDP packets than this is sent over TCP."""
     exchange_interval_ns: int = 15 * SECOND_NS
-    """Time between comparisons of all knowledge with a random member, while nothing changes."""
+    """How often the full member list is compared with a random member while nothing changes."""
     exchange_soon_ns: int = 200 * MILLISECOND_NS
-    """Time from a change to the first comparison; each one doubles the time to the next."""
+    """The time from a membership change to the next comparison. The time doubles with each comparison, up to
+    `exchange_interval_ns`."""
     join_retry_ns: int = 150 * MILLISECOND_NS
-    """First wait for a seed's answer; doubled at each attempt, up to `reunion_interval_ns`."""
+    """How long to wait for a seed's first answer. The wait doubles with each attempt, up to
+    `reunion_interval_ns`."""
     join_parallel: int = 3
-    """Seeds asked for their full state at first; twice as many with each retry while nobody answers."""
+    """How many seeds are asked for the member list at first. The number doubles with each retry until one
+    answers."""
     seeds_max: int = 64
-    """Seeds called at once; beyond that, those called in vain most often give way to new ones."""
+    """How many seeds are being contacted at once. Beyond that, new seeds replace those with the most failed
+    attempts."""
     reunion_interval_ns: int = 1 * SECOND_NS
-    """Time between two attempts to reach a failed member, one at a time: partitions heal by this."""
+    """The time between two attempts to reach a dead member, one member at a time. This is how a partitioned
+    mesh reunites."""
     reunion_burst: int = 16
-    """Failed members called at once when a returned member reports them alive."""
+    """How many dead members are contacted at once when a returning member reports them as alive."""
     forget_ns: int = 24 * HOUR_NS
-    """How long failed and departed members are remembered."""
+    """How long members that failed or left stay in the member list."""
 
     flap_half_life_ns: int = 60 * SECOND_NS
-    """Time in which half of a member's penalty for flapping decays (RFC 2439)."""
+    """The time in which a member's flapping penalty decays to half, as in BGP route flap damping (RFC
+    2439)."""
     flap_suppress_penalty: int = 2_500
-    """Penalty from which on a member is damped: 1,000 for each return from death, 500 for each refutation."""
+    """The penalty at which a member counts as flapping, after which it is declared dead more slowly. Each
+    return after being declared dead adds 1000, and each refuted suspicion adds 500."""
     flap_reuse_penalty: int = 750
-    """Penalty below which it no longer is."""
+    """The penalty below which a member no longer counts as flapping."""
     flap_suppress_max_ns: int = 300 * SECOND_NS
-    """Longest time that a member stays damped after its last flap. At most 64 half-lives."""
+    """The longest time that a member counts as flapping after its last flap; at most 64 half-lives."""
 
     stall_ns: int = 60 * MILLISECOND_NS
-    """Lateness of our own timer beyond which we were stalled, and blame nobody for the silence; 0: never."""
+    """If one of the daemon's timers fires this much too late, the daemon concludes that it stalled, and does
+    not suspect other gateways for their silence; 0 turns this off."""
     health_max: int = 4
-    """Highest local health score: waits stretch up to (1 + this) times (Lifeguard)."""
+    """The highest local health score (Lifeguard). A gateway that sees signs of its own slowness multiplies
+    its timeouts by up to this number plus 1."""
 
     members_max: int = 1_024
-    """Members known at once, the failed and departed included."""
+    """How many members are known at once, including those that failed or left."""
     goodbyes_max: int = 64
-    """Members told directly that we leave; they tell the others."""
+    """How many members are notified directly when this gateway leaves. They notify the others."""
     queued_updates_max: int = 2_048
-    """Updates waiting to be spread."""
+    """How many membership updates may wait to be gossiped."""
     updates_per_second_max: int = 2_000
-    """Updates accepted from one sender each second, beyond a burst of four full states."""
+    """How many updates per second are accepted from one member, after a burst of four full member lists."""
 
     def __post_init__(self) -> None:
         for name in POSITIVE:
-            _require(getattr(self, name) > 0, f"{name} must be positive")
+            _require(self, getattr(self, name) > 0, f"{name} must be positive")
         for name in NOT_NEGATIVE:
-            _require(getattr(self, name) >= 0, f"{name} must not be negative")
+            _require(self, getattr(self, name) >= 0, f"{name} must not be negative")
         for holds, message in RELATIONS:
-            _require(holds(self), message)
+            _require(self, holds(self), message)
 
     def watch_interval_among(self, watched: int) -> int:
-        """Who holds copies of many gateways holds few of each: these have as many other watchers, and the
-        first one that finds a death is enough."""
+        """The watch interval when `watched` gateways share the probe rate of three.
+
+        A gateway with copies from many others holds few from each. Each of those then has many other
+        watchers, and the first to detect a failure is enough.
+        """
         shared_ns = self.watch_interval_ns * max(watched, _WATCHED_AT_FULL_RATE) // _WATCHED_AT_FULL_RATE
         return min(shared_ns, self.probe_interval_ns)
 
     @property
     def probe_min_ns(self) -> int:
-        """What the shortest probe takes to fail."""
+        """The shortest time that a probe takes to fail."""
         return 2 * self.ack_wait_min_ns + (self.ping_attempts - 2) * self.ping_gap_ns
 
     @property
     def probe_max_ns(self) -> int:
-        """What a probe takes to fail on the slowest path, if we are well."""
+        """The time that a probe takes to fail on the slowest path, while this gateway is healthy."""
         return 2 * self.ack_wait_max_ns + (self.ping_attempts - 2) * self.ping_gap_ns
 
 
@@ -209,7 +232,7 @@ RELATIONS: tuple[Relation, ...] = (
     ),
     (
         lambda it: it.ack_wait_min_ns <= it.ack_wait_initial_ns <= it.ack_wait_max_ns,
-        "ack_wait_min_ns <= ack_wait_initial_ns <= ack_wait_max_ns must hold",
+        "ack_wait_initial_ns must lie between ack_wait_min_ns and ack_wait_max_ns",
     ),
     (
         lambda it: it.ping_gap_ns <= it.ack_wait_max_ns,
@@ -217,15 +240,16 @@ RELATIONS: tuple[Relation, ...] = (
     ),
     (
         lambda it: it.late_ack_ns >= it.probe_max_ns,
-        "late_ack_ns must not be below the longest probe: twice ack_wait_max_ns, and all gaps",
+        "late_ack_ns must not be below the longest probe, which is "
+        "2 x ack_wait_max_ns + (ping_attempts - 2) x ping_gap_ns",
     ),
     (
         lambda it: it.late_ack_ns >= it.suspicion_max_ns,
-        "late_ack_ns must not be below suspicion_max_ns: the dead have failed before they seem half-dead",
+        "late_ack_ns must not be below suspicion_max_ns",
     ),
     (
         lambda it: it.stream_check_interval_ns > it.late_ack_ns,
-        "stream_check_interval_ns must exceed late_ack_ns: one trial ends before the next",
+        "stream_check_interval_ns must exceed late_ack_ns",
     ),
     (
         lambda it: it.suspicion_min_ns <= it.suspicion_max_ns,
@@ -233,16 +257,16 @@ RELATIONS: tuple[Relation, ...] = (
     ),
     (
         lambda it: it.suspicion_max_ns >= it.probe_min_ns,
-        "suspicion_max_ns must outlast a probe, or nobody can confirm in time: "
-        "twice ack_wait_min_ns, and the gaps of all other pings",
+        "suspicion_max_ns must outlast a probe, which takes at least "
+        "2 x ack_wait_min_ns + (ping_attempts - 2) x ping_gap_ns",
     ),
     (
         lambda it: it.suspicion_min_ns >= 2 * it.gossip_interval_ns,
-        "suspicion_min_ns must leave two gossip_interval_ns for a refutation to arrive",
+        "suspicion_min_ns must be at least twice gossip_interval_ns, so that a refutation can arrive",
     ),
     (
         lambda it: it.stall_ns <= it.suspicion_min_ns,
-        "stall_ns must not exceed suspicion_min_ns: no verdict falls while we are stalled unnoticed",
+        "stall_ns must not exceed suspicion_min_ns",
     ),
     (
         lambda it: it.second_opinions >= it.confirmations,
@@ -254,7 +278,7 @@ RELATIONS: tuple[Relation, ...] = (
     ),
     (
         lambda it: it.probes_max > it.watched_max + it.neighbours,
-        "probes_max must exceed watched_max and neighbours together: the round robin needs a probe, too",
+        "probes_max must exceed the sum of watched_max and neighbours",
     ),
     (
         lambda it: it.join_retry_ns <= it.reunion_interval_ns,
@@ -266,8 +290,7 @@ RELATIONS: tuple[Relation, ...] = (
     ),
     (
         lambda it: it.encoded_bytes_max >= 1_325,
-        "encoded_bytes_max must leave room for a member with the longest name, identity and metadata: "
-        "1325 at least",
+        "encoded_bytes_max must be at least 1325, so that the longest member entry fits",
     ),
     (
         lambda it: it.flap_suppress_max_ns <= 64 * it.flap_half_life_ns,
@@ -282,7 +305,8 @@ RELATIONS: tuple[Relation, ...] = (
             it.flap_suppress_penalty
             < it.flap_reuse_penalty * 2.0 ** (it.flap_suppress_max_ns / it.flap_half_life_ns)
         ),
-        "flap_suppress_max_ns must be so many flap_half_life_ns that flap_suppress_penalty decays in it",
+        "flap_suppress_max_ns must be long enough for flap_suppress_penalty to decay to "
+        "flap_reuse_penalty, at a half-life of flap_half_life_ns",
     ),
     (
         lambda it: it.exchange_soon_ns <= it.exchange_interval_ns,
@@ -297,16 +321,16 @@ RELATIONS: tuple[Relation, ...] = (
         "forget_ns must exceed reunion_interval_ns",
     ),
 )
-"""Settings that must hold together, and what to say if they do not."""
+"""The rules between settings. Each text starts with a field name and "must": see `broken_rule`."""
 
 
-def _require(condition: bool, message: str) -> None:
+def _require(settings: SwimSettings, condition: bool, rule: str) -> None:
     if not condition:
-        raise ConfigurationError(f"swim: {message}")
+        raise broken_rule(settings, rule)
 
 
 LAN = SwimSettings()
-"""Sites up to 100 ms apart. A watched gateway that dies is failed after 0.4 s, 0.6 s at 80 ms round trip."""
+"""Sites up to 100 ms apart. docs/performance.md has the detection times."""
 
 WAN = SwimSettings(
     probe_interval_ns=1 * SECOND_NS,

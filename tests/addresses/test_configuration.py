@@ -48,15 +48,15 @@ def test_the_example_for_a_lan_has_each_gateway_take_the_address_of_the_other():
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ('own = ["192.0.2.10"]', "the gateway's own address and a service address"),
-        ('own = ["0.0.0.0"]', "no address that clients could connect to"),
-        ('own = ["198.51.100.1", "198.51.100.1"]', "names an address twice"),
-        ('takes = ["198.51.100.1/28"]', "has host bits set"),
+        ('own = ["192.0.2.10"]', "addresses.own: 192.0.2.10 is also this gateway's IKE or mesh address"),
+        ('own = ["0.0.0.0"]', "clients cannot connect to 0.0.0.0"),
+        ('own = ["198.51.100.1", "198.51.100.1"]', "lists 198.51.100.1 twice"),
+        ('takes = ["198.51.100.1/28"]', 'has host bits set; write "198.51.100.0/28"'),
         ('by = "magic"', "must be one of lan, route, command"),
-        ('by = "command"', "needs a command"),
-        ('command = ["/sbin/move"]', "is of no use"),
-        ("command = [7]", "must be a list of texts"),
-        ('interface = "a/b"', "no name of an interface"),
+        ('by = "command"', "addresses.command: is missing"),
+        ('command = ["/sbin/move"]', "is not used with"),
+        ("command = [7]", "must be a list of strings"),
+        ('interface = "a/b"', "not an interface name"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(load, text, complaint):

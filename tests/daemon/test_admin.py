@@ -204,7 +204,10 @@ async def test_draining_is_asked_for_and_undone(tmp_path: Path) -> None:
     async with serving(path, daemon):
         assert await ask(path, {"op": "drain"}) == {"ok": True}
         undrained = await ask(path, {"op": "undrain"})
-        assert undrained == {"ok": True, "warning": "not kept over a restart of gossipsa yet: disk full"}
+        assert undrained == {
+            "ok": True,
+            "warning": "applied, but could not be saved, so a restart would undo it: disk full",
+        }
 
     assert daemon.drains == [True, False]
 
@@ -217,9 +220,9 @@ async def test_draining_is_asked_for_and_undone(tmp_path: Path) -> None:
         (b"[]", "bad request"),
         (b'{"op": 5}', "bad request"),
         (b'{"op": "status", "verbose": true}', "bad request"),
-        (b'{"op": "status", "client": "00"}', "takes no client"),
+        (b'{"op": "status", "client": "00"}', "does not accept the field client"),
         (b'{"op": "reboot"}', "no such op: reboot"),
-        (b'{"op": "offer"}', "needs client and state"),
+        (b'{"op": "offer"}', "needs the fields `client` and `state`"),
         (b'{"op": "offer", "client": "xyz", "state": ""}', "hexadecimal"),
         (b'{"op": "offer", "client": "00", "state": ""}', "has 1 bytes"),
         (b'{"op": "offer", "client": "' + b"00" * 16 + b'", "state": "AAAA"}', "state: "),
@@ -295,7 +298,7 @@ async def test_socket_of_a_dead_daemon_is_replaced(tmp_path: Path) -> None:
 def test_file_that_is_no_socket_is_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "admin.sock"
     path.write_text("precious")
-    with pytest.raises(ConfigurationError, match="no socket"):
+    with pytest.raises(ConfigurationError, match="is not a socket"):
         AdminServer(path, Daemon().requests)
     assert path.read_text() == "precious"
 

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 import trio
-
 from examples.demo.client import Client
 from examples.demo.client_states import invent_client
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 from examples.demo.traffic import ClientSockets, exchange_packets
+
 from gossipsa.cli import main
 from gossipsa.daemon.admin_client import DaemonRefusedError
 from tests.daemon.test_three_gateways import Host, _power_up, until
@@ -148,5 +148,5 @@ async def test_client_is_moved_there_and_back_by_its_gateway_alone(
 
         # Who never had a client cannot have it sent.
         request = {"op": "call-back", "client": next(iter(roles)), "about": here.files.name}
-        with pytest.raises(DaemonRefusedError, match="does not give that client back"):
+        with pytest.raises(DaemonRefusedError, match="refused to move the client back"):
             await elsewhere.ask(request)

@@ -36,7 +36,7 @@ def test_clients_can_rekey_afterwards(findings: Findings) -> None:
 
 
 def test_helper_says_that_it_has_tickets(findings: Findings) -> None:
-    assert "The ticket for that is kept here." in findings["status"]
+    assert "The client agent holds a failover ticket." in findings["status"]
 
 
 def test_nobody_else_notices(findings: Findings) -> None:

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -15,9 +16,7 @@ IMPOSSIBLE: dict[str, dict[str, object]] = {
     "relay_attempts must lie": {"relay_attempts": (1,)},
     "relay_attempts must increase": {"relay_attempts": (5, 3)},
     "stream_attempt must be 0": {"stream_attempt": 1},
-    "ack_wait_min_ns <= ack_wait_initial_ns <= ack_wait_max_ns": {
-        "ack_wait_initial_ns": LAN.ack_wait_max_ns + 1
-    },
+    "ack_wait_initial_ns must lie": {"ack_wait_initial_ns": LAN.ack_wait_max_ns + 1},
     "ping_gap_ns must not exceed": {"ping_gap_ns": LAN.ack_wait_max_ns + 1},
     "late_ack_ns must not be below the longest probe": {"late_ack_ns": LAN.probe_max_ns - 1},
     "late_ack_ns must not be below suspicion_max_ns": {"suspicion_max_ns": LAN.late_ack_ns + 1},
@@ -28,17 +27,17 @@ IMPOSSIBLE: dict[str, dict[str, object]] = {
         "gossip_interval_ns": LAN.gossip_interval_ns // 2,
         "suspicion_max_ns": LAN.probe_min_ns - 1,
     },
-    "suspicion_min_ns must leave two": {"suspicion_min_ns": 2 * LAN.gossip_interval_ns - 1},
+    "suspicion_min_ns must be at least twice": {"suspicion_min_ns": 2 * LAN.gossip_interval_ns - 1},
     "stall_ns must not exceed": {"stall_ns": LAN.suspicion_min_ns + 1},
     "second_opinions must not be below": {"second_opinions": LAN.confirmations - 1},
     "watch_interval_ns must not exceed": {"watch_interval_ns": LAN.probe_interval_ns + 1},
     "probes_max must exceed": {"probes_max": LAN.watched_max},
     "join_retry_ns must not exceed": {"join_retry_ns": LAN.reunion_interval_ns + 1},
     "state_datagrams_max must not exceed": {"state_datagrams_max": 65},
-    "encoded_bytes_max must leave room": {"encoded_bytes_max": 1_324},
+    "encoded_bytes_max must be at least": {"encoded_bytes_max": 1_324},
     "flap_suppress_max_ns must not exceed": {"flap_suppress_max_ns": 65 * LAN.flap_half_life_ns},
     "flap_reuse_penalty must be below": {"flap_reuse_penalty": LAN.flap_suppress_penalty},
-    "flap_suppress_max_ns must be so many": {"flap_suppress_max_ns": LAN.flap_half_life_ns},
+    "flap_suppress_max_ns must be long enough": {"flap_suppress_max_ns": LAN.flap_half_life_ns},
     "exchange_soon_ns must not exceed": {"exchange_soon_ns": LAN.exchange_interval_ns + 1},
     "forget_ns must exceed exchange_interval_ns": {"forget_ns": LAN.exchange_interval_ns},
     "forget_ns must exceed reunion_interval_ns": {
@@ -51,8 +50,10 @@ IMPOSSIBLE: dict[str, dict[str, object]] = {
 
 @pytest.mark.parametrize("message", IMPOSSIBLE)
 def test_settings_that_do_not_go_together_are_refused_by_name(message: str) -> None:
-    with pytest.raises(ConfigurationError, match=f"^swim: {message}"):
+    name, demand = re.sub(r"_ns\b", "_ms", message).split(" ", 1)
+    with pytest.raises(ConfigurationError, match=f"^{name}: is [^a-z]+, but {demand}") as raised:
         replace(LAN, **IMPOSSIBLE[message])  # type: ignore[arg-type]
+    assert "_ns" not in str(raised.value)
 
 
 def test_every_relation_is_tried() -> None:
@@ -76,7 +77,7 @@ def test_every_relation_is_tried() -> None:
     ids=str,
 )
 def test_impossible_settings_are_refused(impossible: dict[str, int]) -> None:
-    with pytest.raises(ConfigurationError, match=r"^swim: "):
+    with pytest.raises(ConfigurationError, match=r"^\w+: is .*, but must"):
         replace(LAN, **impossible)  # type: ignore[arg-type]
 
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 
 import trio
 
-from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network
@@ -45,6 +44,7 @@ from gossipsa.kernel.xfrm.routes import Routes
 from gossipsa.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 from gossipsa.kernel.xfrm.uapi import MessageType, UserPolicyId
+from gossipsa.setting_checks import SettingError, broken_rule, check_range
 
 _INTERFACE_IDS_FOUND_MAX = 64
 """Each block is a policy for each of them. Where every client has an interface of its own, one that comes has
@@ -60,34 +60,42 @@ class XfrmSettings:
     """
 
     routing_protocol: int = 118
-    """Protocol number of our routes, 1 to 255 (rtm_protocol). Nobody else on the host may use it."""
+    """The protocol number of the routes that gossipsa adds for virtual IPs and service addresses; 1 to 255.
+    Have your routing daemon announce routes of this protocol. No other program on the host may use the
+    number."""
     routing_table: int = 254
-    """Table of our routes; 254 is the main one."""
+    """The routing table for gossipsa's routes; 254 is the main table."""
     route_metric: int = 118
-    """Lowest metric of client routes. Any other route with the same destination and metric is replaced."""
+    """The lowest metric of a client route. Any other route with the same destination and metric is
+    replaced."""
     route_metric_steps: int = 800
     """A client route's metric starts just below `route_metric + route_metric_steps` and falls with each
-    change of owner. 0 keeps it at `route_metric`. The default stays below IPv6's default metric, 1024."""
+    change of owner, so export it as the BGP MED; 0 to 900000. 0 keeps the metric at `route_metric`. Use the
+    same values on all gateways. The default stays below IPv6's default metric, 1024."""
     ike_routing_table: int = 220
-    """charon's `routing_table`. Routes that a killed charon left there are deleted when their client moves
-    away. 0 never deletes any."""
+    """charon's routing table (`charon.routing_table`). A route that a killed charon left there is deleted
+    when its client moves away. 0 never deletes any."""
     block_priority: int = 0
-    """Priority of block policies: below every priority that the IKE daemon uses; charon's begin at 1."""
+    """The priority of the XFRM policies that block a client's traffic while it is installed or removed. The
+    number must be lower than any that the IKE daemon uses; charon's start at 1."""
     announce_own_clients: bool = False
-    """Make routes for clients that connected here too, not only for those that were moved here."""
+    """Whether gossipsa also adds routes for clients that connected to this gateway, for a routing daemon to
+    announce. If false, it adds routes only for clients that moved here."""
     interface_ids: tuple[int, ...] = (0,)
-    """XFRM interface ids (`if_id_out` of the IKE daemon) that blocks hold for, beside those of the XFRM
-    interfaces that there are."""
+    """XFRM interface IDs (`if_id_out`) for which block policies are installed, in addition to those of the
+    host's XFRM interfaces, which are found automatically. 0 means traffic without an interface ID."""
     replay_window_packets: int = 64
-    """Window of SAs that gossipsa installs itself, 1 to 4096. The IKE daemon's SAs keep theirs."""
+    """The replay window of the SAs that gossipsa installs itself; 1 to 4096. SAs that the IKE daemon installs
+    keep their own."""
     answer_timeout_s: float = 5.0
-    """How long the kernel may take for a batch of requests; loading a cipher takes it some seconds."""
+    """How long the kernel may take to answer a batch of netlink requests. Loading a cipher module can take
+    some seconds."""
     event_buffer_bytes: int = 8 * 1024 * 1024
-    """Receive buffer for events: room for some thousand."""
+    """The receive buffer of the netlink socket for XFRM events. The default holds some thousand events."""
     limit_events_max: int = 4096
-    """Limit events that wait for their reader."""
+    """How many kernel notifications about packet limits may be queued; 1 to 1048576."""
     ike_messages_max: int = 1024
-    """IKE messages that wait for their reader."""
+    """How many captured IKE messages may be queued; 1 to 1048576."""
     ike_port: int = 500
     ike_nat_port: int = 4500
     """The IKE daemon's ports."""
@@ -107,12 +115,11 @@ class XfrmSettings:
             "ike_nat_port": (1, 65535),
         }
         for name, (lowest, highest) in ranges.items():
-            if not lowest <= getattr(self, name) <= highest:
-                raise ConfigurationError(f"{name} must be {lowest} to {highest}")
+            check_range(name, getattr(self, name), lowest, highest)
         if not self.interface_ids:
-            raise ConfigurationError("interface_ids must not be empty")
+            raise SettingError("interface_ids", "is empty; use [0] if the gateway has no XFRM interfaces")
         if self.answer_timeout_s <= 0:
-            raise ConfigurationError("answer_timeout_s must be above zero")
+            raise broken_rule(self, "answer_timeout_s must be positive")
 
 
 class XfrmKernel:
