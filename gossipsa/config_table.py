@@ -227,14 +227,12 @@ class ConfigTable:
         if near is None:
             return f"{unknown}; remove it, or look up the name in docs/reference/settings.md"
         is_other_unit = near.endswith("_ms") and not key.endswith("_ms")
-        return (
-            f"{unknown}; did you mean `{near}`?{' Durations are in milliseconds.' if is_other_unit else ''}"
-        )
+        return f"{unknown} (did you mean `{near}`{', in milliseconds' if is_other_unit else ''}?)"
 
     def _missing(self, key: str) -> ConfigurationError:
         misspelt = _nearest(key, self._left)
         if misspelt is not None:
-            return self.error(misspelt, f"is not a known setting; did you mean `{key}`?")
+            return self.error(misspelt, f"is not a known setting (did you mean `{key}`?)")
         return self.error(key, f"is missing; add it to [{self.path}]" if self.path else "is missing; add it")
 
     def _address(self, key: str, value: object) -> IpAddress:

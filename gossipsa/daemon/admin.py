@@ -165,7 +165,8 @@ class AdminRequests:
                 if forgetful:
                     return {
                         "ok": True,
-                        "warning": f"applied, but could not be saved, so a restart would undo it: {forgetful}",
+                        "warning": f"applied, but could not be saved, so a restart would "
+                        f"undo it: {forgetful}",
                     }
             case "offer":
                 if self._actions.offer is None:

@@ -66,7 +66,7 @@ def test_status_without_helper_says_how_to_start_it(
         ('gateways = ["vpn 2"]', '"vpn 2" is neither a name nor an address'),
         ("gateways = 7", "gateways: is 7, but must be a list"),
         ("port = 0", "port: is 0"),
-        ('gateway = "vpn2.example.net"', "gateway: is not a known setting; did you mean `gateways`"),
+        ('gateway = "vpn2.example.net"', "gateway: is not a known setting .did you mean `gateways`"),
     ],
 )
 def test_bad_configuration_is_refused_in_words(tmp_path: Path, text: str, complaint: str) -> None:
