@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 import pytest
-
 from examples.demo.mesh_files import GatewayFiles
+
 from gossipsa.cli import main
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
 from tests.daemon.test_process import WAIT_S, Supervisor, change, events, files, running, supervisor

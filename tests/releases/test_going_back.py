@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+
 from gossipsa.daemon.admin_client import ask_daemon
 from gossipsa.daemon.succession import SuccessionError, Successor, listening_process
 from tests.daemon.test_process import Supervisor, running
