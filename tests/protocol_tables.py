@@ -1,4 +1,4 @@
-"""docs/protocol-messages.md out of the declarations: `python -m tests.protocol_tables` writes it anew."""
+"""Generates docs/internals/protocol-messages.md from the structs: `python -m tests.protocol_tables`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from gossipsa.wire.levels import kinds_in
 from gossipsa.wire.noise_handshake import SentGreeting
 from gossipsa.wire.trust import TrustList
 
-PAGE = Path(__file__).parents[1] / "docs" / "protocol-messages.md"
+PAGE = Path(__file__).parents[1] / "docs" / "internals" / "protocol-messages.md"
 _ADDRESS: Any = IpAddress
 _IN_THE_CLEAR = (Introduction, Identity, IdentityRequest, TrustList, SentGreeting)
 _HEAD = """# Messages between gateways

@@ -1,4 +1,4 @@
-"""A second implementation of the protocol in docs/protocol.md, which shares no code with gossipsa.
+"""A second implementation of docs/internals/protocol.md, which shares no code with gossipsa.
 
 It is a member that keeps no copies, and shows the mesh.
 """

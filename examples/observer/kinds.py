@@ -1,4 +1,4 @@
-"""The numbers of packets and messages: see docs/protocol.md and docs/protocol-messages.md."""
+"""Packet kinds and message numbers: see docs/internals/protocol.md and protocol-messages.md."""
 
 from __future__ import annotations
 

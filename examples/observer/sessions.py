@@ -1,4 +1,4 @@
-"""Handshakes, and what is sealed with the keys that they make. Version 2 only: see docs/protocol.md."""
+"""Handshakes and encrypted packets, in packet version 2 only: see docs/internals/protocol.md."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""docs/protocol-conversation.md: what an observer and a daemon said, as the second implementation reads it.
+"""Records docs/internals/protocol-conversation.md: packets between a daemon and the observer, decoded.
 
-`python -m tests.observer.conversation` records it anew; the test reads the page again.
+`python -m tests.observer.conversation` records the page; the test decodes it again.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from examples.observer.sessions import DATAGRAM, FRAME
 from examples.observer.sockets import Sockets
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "protocol-conversation.md"
+PAGE = ROOT / "docs" / "internals" / "protocol-conversation.md"
 GATEWAY, OBSERVER = "amsterdam", "brussels"
 MESH = "demo"
 _RECORDED_S = 7.0
 _HEAD = """# A recorded conversation
 
-`{gateway}` is a gateway, `{observer}` an [observer](../examples/observer) that joins. Whoever writes an
+`{gateway}` is a gateway, `{observer}` an [observer](../../examples/observer) that joins. Whoever writes an
 implementation can check it with these packets; [protocol](protocol.md) says what they mean. A test reads
 them, and `python -m tests.observer.conversation` records them anew.
 

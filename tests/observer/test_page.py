@@ -9,7 +9,7 @@ from random import Random
 
 from gossipsa.replication.iblt import cell_indexes
 
-PAGE = Path(__file__).parents[2] / "docs" / "protocol.md"
+PAGE = Path(__file__).parents[2] / "docs" / "internals" / "protocol.md"
 
 
 def test_cells_are_those_of_the_daemon() -> None:

@@ -1,4 +1,4 @@
-"""A second implementation, written from docs/protocol.md: but for Noise itself, nothing is the product's."""
+"""A second implementation, written from docs/internals/protocol.md. It shares only Noise with gossipsa."""
 
 from __future__ import annotations
 
