@@ -1,4 +1,4 @@
-"""Files of keys, identities and trust lists: how they are read, and written so that nothing is lost."""
+"""Reads keys, mesh identities and trust lists, and writes them atomically."""
 
 from __future__ import annotations
 
@@ -6,11 +6,12 @@ import base64
 import logging
 import os
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 from gossipsa.errors import ConfigurationError, PeerError
+from gossipsa.file_kinds import KINDS, recognise, wrong_kind
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
 from gossipsa.wire.identity import Identity, decode_identity
 from gossipsa.wire.text_form import (
@@ -27,34 +28,39 @@ from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, TrustList, decode_trust_li
 
 _PRIVATE_FILE_BYTES_MAX = 4096
 _TEXT_BYTES_MAX = 4 * TRUST_LIST_BYTES_MAX
-"""Base64 in UTF-16 has 2.7 bytes for one."""
+"""Base64 saved as UTF-16 takes 2.7 bytes for each byte of data."""
 
 _IDENTITIES_BYTES_MAX = 8 << 20
-"""Of as many gateways as a mesh may have."""
+"""Enough for the identities of the largest possible mesh."""
 
 _REMEDIES = {
-    TextKind.REQUEST: "copy again, whole, what `gossipsa genkey` or `gossipsa request` prints on the gateway",
-    TextKind.IDENTITY: "copy again, whole, what `gossipsa authority issue` printed",
-    TextKind.TRUST_LIST: "copy the authority's trust list again, whole",
-    TextKind.TOKEN: "copy again, whole, what `gossipsa authority admit` printed",
-    TextKind.AUTHORITY: "copy again, whole, what `gossipsa authority show` prints",
-    TextKind.AUTHORITY_KEY: "take a backup of the file that `gossipsa authority init` or `rotate` made",
+    TextKind.REQUEST: "Use the complete output of `gossipsa init` or `gossipsa request` on the gateway",
+    TextKind.IDENTITY: "Use the complete identity from `gossipsa authority issue` or `authority renew`",
+    TextKind.TRUST_LIST: "Use a complete copy of the authority's file `trust`",
+    TextKind.TOKEN: "Use the complete token that `gossipsa authority admit` printed",
+    TextKind.AUTHORITY: "Use the complete public key that `gossipsa authority show` prints",
+    TextKind.AUTHORITY_KEY: "Use the key file that `gossipsa authority init` or `rotate` created",
 }
+_RENEWED_REMEDY = "Use the complete file that `gossipsa authority renew` wrote, by default `trust.renewed`"
 _PRIVATE_KEY_REMEDY = (
-    "take a backup, or delete the file, make a key with `gossipsa genkey`, and have an identity issued for it"
+    "Restore a backup, or delete the file, create a key with `gossipsa genkey`, and get a new identity for it"
 )
+_PRIVATE_KINDS = (KINDS[TextKind.GATEWAY_KEY], KINDS[TextKind.AUTHORITY_KEY])
 
 Decoded = TypeVar("Decoded")
 
 logger = logging.getLogger(__name__)
 
 
-def take_text(kind: TextKind, text: str, decode: Callable[[bytes], Decoded], *, whence: object) -> Decoded:
-    """Reads a text that an operator hands over.
+def take_text(
+    kind: TextKind, text: str, decode: Callable[[bytes], Decoded], *, whence: object, remedy: str = ""
+) -> Decoded:
+    """Decodes a text that an operator pasted or saved.
 
     Args:
         decode: raises PeerError for what it cannot use.
         whence: the file or the option, for the message.
+        remedy: replaces the usual advice for this kind of text.
 
     Raises:
         ConfigurationError: names cause and remedy.
@@ -64,52 +70,61 @@ def take_text(kind: TextKind, text: str, decode: Callable[[bytes], Decoded], *, 
     except LaterFormatError as error:
         raise ConfigurationError(f"{whence}: {error}") from None
     except PeerError as error:
-        raise ConfigurationError(f"{whence}: {error}; {_REMEDIES[kind]}") from None
+        raise ConfigurationError(
+            f"{whence}: {wrong_kind(text, kind) or error}. {remedy or _REMEDIES[kind]}"
+        ) from None
 
 
 def read_private_file(file: Path) -> str:
-    """Text of a file that is its owner's alone.
+    """The text of a key file, which only its owner may have access to.
 
     Raises:
-        ConfigurationError: missing, no regular file, or readable by others. The text never shows the content.
+        ConfigurationError: missing, not a regular file, or readable by others. Never quotes the content.
     """
     try:
         with file.open("rb") as opened:
-            # Of the open file, so that nothing can be swapped in between.
+            # Examine the open file, not the path, so that the file cannot be swapped after the check.
             status = os.fstat(opened.fileno())
             mode = status.st_mode
             if not stat.S_ISREG(mode):
-                raise ConfigurationError(f"{file}: is no regular file")
+                raise ConfigurationError(f"{file}: is not a regular file")
             if mode & (stat.S_IRWXG | stat.S_IRWXO):
+                found = recognise(saved_text(opened.read(_PRIVATE_FILE_BYTES_MAX)))
+                if found is not None and found not in _PRIVATE_KINDS:
+                    raise ConfigurationError(f"{file}: is {found.name}, not a private key of gossipsa")
                 raise ConfigurationError(
-                    f"{file}: others than its owner have rights on it ({stat.S_IMODE(mode):04o}): chmod 600"
+                    f"{file}: other users have access to this private key (mode {stat.S_IMODE(mode):04o}). "
+                    f"Run `chmod 600 {file}`"
                 )
             if status.st_uid not in (0, os.geteuid()):
-                # Refused, it would keep gateways from starting that did so under the release before.
+                # Only a warning: version 0.1.0 accepted this, and an upgrade must not stop a gateway.
                 logger.warning(
-                    "%s: belongs to user %d, who can read the key: chown %d",
+                    "%s: belongs to user %d, who can read the key. Give it to this user with `chown %d`",
                     file,
                     status.st_uid,
                     os.geteuid(),
                 )
             return _read_saved(opened, file, _PRIVATE_FILE_BYTES_MAX)
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None
+        raise _file_error(file, "read", error) from None
 
 
 def write_private_file(file: Path, text: str) -> None:
-    """Make a file that is its owner's alone, whole or not at all, and the directory that it is to be in.
+    """Create a file with mode 0600, and its directory. After a failure no partial file remains.
 
     Raises:
-        ConfigurationError: it is there already, for nothing is ever overwritten, or cannot be written.
+        ConfigurationError: the file already exists, or cannot be written.
     """
     try:
         file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     except FileExistsError:
-        raise ConfigurationError(f"{file}: is there already; a key is never overwritten") from None
+        raise ConfigurationError(
+            f"{file}: already exists, and a key is never overwritten. Use another path, or move "
+            "that file away"
+        ) from None
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be written: {error.strerror}") from None
+        raise _file_error(file, "written", error) from None
     try:
         with os.fdopen(descriptor, "w", encoding="ascii") as opened:
             opened.write(text + "\n")
@@ -117,13 +132,13 @@ def write_private_file(file: Path, text: str) -> None:
             os.fsync(opened.fileno())
         _keep_name(file)
     except OSError as error:
-        # Half a key would be no key, and stand in the way of the next try.
+        # A partial key is useless, and would block the next attempt.
         file.unlink(missing_ok=True)
-        raise ConfigurationError(f"{file}: cannot be written: {error.strerror}") from None
+        raise _file_error(file, "written", error) from None
 
 
 def replace_file(file: Path, data: bytes) -> None:
-    """Put a new content in place of the old one: all of it, or nothing. Raises OSError."""
+    """Replace a file's content atomically. Raises OSError."""
     beside = file.with_name(f".{file.name}.{os.getpid()}")
     try:
         with beside.open("wb") as opened:
@@ -142,11 +157,11 @@ def write_file(file: Path, data: bytes) -> None:
     try:
         replace_file(file, data)
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be written: {error.strerror}") from None
+        raise _file_error(file, "written", error) from None
 
 
 def write_new_file(file: Path, text: str) -> None:
-    """Makes a file that everybody may read, and its directory. Raises ConfigurationError if it is there."""
+    """Creates a world-readable file and its directory. Raises ConfigurationError if the file exists."""
     try:
         file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         with file.open("x", encoding="utf-8") as opened:
@@ -154,30 +169,30 @@ def write_new_file(file: Path, text: str) -> None:
             opened.flush()
             os.fsync(opened.fileno())
     except FileExistsError:
-        raise ConfigurationError(f"{file}: is there already, and is not overwritten") from None
+        raise ConfigurationError(f"{file}: already exists, and was not overwritten") from None
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be written: {error.strerror}") from None
+        raise _file_error(file, "written", error) from None
 
 
 def append_to_file(file: Path, text: str) -> None:
-    """Adds lines to a file, which is made if there is none. Raises ConfigurationError."""
+    """Adds lines to a file, creating it if necessary. Raises ConfigurationError."""
     try:
         with file.open("a", encoding="utf-8") as opened:
             opened.write(text)
             opened.flush()
             os.fsync(opened.fileno())
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be written: {error.strerror}") from None
+        raise _file_error(file, "written", error) from None
 
 
 def remove_file(file: Path) -> None:
-    """Delete a file for good; nothing happens if there is none. Raises OSError."""
+    """Delete a file durably, if it exists. Raises OSError."""
     file.unlink(missing_ok=True)
     _keep_name(file)
 
 
 def _keep_name(file: Path) -> None:
-    """What was written, or deleted, stays so through a power cut only with its entry in the directory."""
+    """Sync the file's directory, so that a creation, rename or deletion survives a power cut."""
     descriptor = os.open(file.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)
@@ -185,11 +200,17 @@ def _keep_name(file: Path) -> None:
         os.close(descriptor)
 
 
+def _file_error(file: Path, verb: str, error: OSError) -> ConfigurationError:
+    is_denied = isinstance(error, PermissionError) and os.geteuid() != 0
+    remedy = ". Run the command with sudo" if is_denied else ""
+    return ConfigurationError(f"{file}: cannot be {verb}: {error.strerror}{remedy}")
+
+
 def read_gateway_keys(file: Path) -> GatewayKeys:
     """Reads a gateway's private key: 32 bytes in base64, readable by its owner alone.
 
     Raises:
-        ConfigurationError: missing, readable by others, or no such key. The text never shows the content.
+        ConfigurationError: missing, readable by others, or not a private key. Never quotes the content.
     """
     text = read_private_file(file)
     try:
@@ -197,16 +218,18 @@ def read_gateway_keys(file: Path) -> GatewayKeys:
     except LaterFormatError as error:
         raise ConfigurationError(f"{file}: {error}") from None
     except TextFormError as error:
-        raise ConfigurationError(f"{file}: {error}; {_PRIVATE_KEY_REMEDY}") from None
+        # Never advise deleting a file that is something else, such as the authority's key.
+        reason = wrong_kind(text, TextKind.GATEWAY_KEY) or f"{error}. {_PRIVATE_KEY_REMEDY}"
+        raise ConfigurationError(f"{file}: {reason}") from None
     if len(seed) != SEED_BYTES:
         raise ConfigurationError(
-            f"{file}: has {len(seed)} bytes, but a private key has {SEED_BYTES}; {_PRIVATE_KEY_REMEDY}"
+            f"{file}: has {len(seed)} bytes, but a private key has {SEED_BYTES}. {_PRIVATE_KEY_REMEDY}"
         )
     return GatewayKeys.from_seed(seed)
 
 
 def write_gateway_key(file: Path, seed: bytes) -> None:
-    """Makes a private key file. Raises ConfigurationError; nothing is ever overwritten."""
+    """Creates a private key file. Raises ConfigurationError if the file exists."""
     write_private_file(file, base64.b64encode(seed).decode())
 
 
@@ -223,11 +246,14 @@ def read_identities(file: Path) -> tuple[Identity, ...]:
 def take_identities(text: str, *, whence: object) -> tuple[Identity, ...]:
     """Reads several identities, one after the other. Raises ConfigurationError."""
     texts = split_texts(TextKind.IDENTITY, text)
-    return tuple(take_text(TextKind.IDENTITY, each, decode_identity, whence=whence) for each in texts)
+    return tuple(
+        take_text(TextKind.IDENTITY, each, decode_identity, whence=whence, remedy=_RENEWED_REMEDY)
+        for each in texts
+    )
 
 
 def identity_text(identity: bytes) -> bytes:
-    """An encoded identity as it stands in a file."""
+    """An encoded identity as the content of a file."""
     return to_text(TextKind.IDENTITY, identity).encode() + b"\n"
 
 
@@ -237,21 +263,34 @@ def read_trust_list(file: Path) -> TrustList:
 
 
 def trust_list_text(trust_list: bytes) -> bytes:
-    """An encoded trust list as it stands in a file."""
+    """An encoded trust list as the content of a file."""
     return to_text(TextKind.TRUST_LIST, trust_list).encode() + b"\n"
 
 
 def read_text(file: Path, bytes_max: int = _TEXT_BYTES_MAX) -> str:
-    """The text of a file, by whatever editor it was saved. Raises ConfigurationError."""
+    """The text of a file in UTF-8 or UTF-16. Raises ConfigurationError."""
     try:
         with file.open("rb") as opened:
             return _read_saved(opened, file, bytes_max)
     except OSError as error:
-        raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None
+        raise _file_error(file, "read", error) from None
+
+
+def pasted_or_saved(pieces: Sequence[str]) -> tuple[str, Path | None]:
+    """A text from the command line, and the file that it was read from if the argument names one.
+
+    A text that was wrapped and then pasted without quotes arrives in pieces. Raises ConfigurationError.
+    """
+    text = " ".join(pieces)
+    if ":" not in text and os.path.isfile(text):
+        return read_text(Path(text)), Path(text)
+    return text, None
 
 
 def _read_saved(opened: BinaryIO, file: Path, bytes_max: int) -> str:
     data = opened.read(bytes_max + 1)
     if len(data) > bytes_max:
-        raise ConfigurationError(f"{file}: has more than {bytes_max} bytes: that is another file")
+        raise ConfigurationError(
+            f"{file}: has more than {bytes_max} bytes, too many for this kind of file. Check the path"
+        )
     return saved_text(data)

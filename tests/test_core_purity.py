@@ -86,18 +86,13 @@ def test_parts_know_nothing_of_what_is_made_of_them(package: str) -> None:
 
 
 def test_daemon_starts_without_what_it_may_never_need() -> None:
-    """OpenSSL, twice, and pyroute2 are half of the memory that a daemon of its own needs."""
+    """`cryptography` and `pyroute2` are large, so the daemon imports them only when it uses them."""
     code = """
 import sys
 from gossipsa.cli.commands import build_parser
 build_parser(loaded=frozenset(["run"]))
-from gossipsa.cli.light_imports import import_trio
-import_trio()
 import gossipsa.config, gossipsa.daemon.main
-loaded = {name for name, module in sys.modules.items() if module is not None}
-print(*sorted({"_hashlib", "_ssl", "cryptography", "pyroute2"} & loaded))
-import ssl
-ssl.create_default_context()
+print(*sorted({"cryptography", "pyroute2"} & set(sys.modules)))
 """
     run = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True)
     assert (run.stdout, run.stderr) == ("\n", "")

@@ -1,4 +1,4 @@
-"""The command line."""
+"""The `gossipsa` command line."""
 
 from gossipsa.cli.commands import main
 

@@ -1,4 +1,4 @@
-"""`gossipsa addresses boot`: takes the gateway's own service addresses, if free, without the daemon."""
+"""`gossipsa addresses boot`: adds the gateway's unused service addresses without the daemon."""
 
 from __future__ import annotations
 
@@ -26,20 +26,23 @@ _QUESTIONS = 5
 _ANSWER_S = 0.3
 _DATAGRAM_BYTES_MAX = 2048
 _NO_EPOCH = Epoch(0, BootId(bytes(BOOT_ID_BYTES)))
-"""Whoever holds it under any other keeps it."""
+"""The lowest epoch, so that any gateway that really holds the address wins a conflict."""
 
 
 def take_free_addresses(configuration: Configuration) -> None:
-    """Raises GossipsaError."""
+    """Add each own service address on which no IKE daemon answers. Raises GossipsaError."""
     xfrm = configuration.xfrm
     if xfrm is None or not configuration.gateway.addresses.own:
-        raise ConfigurationError(f"{configuration.file}: addresses.own names none")
+        raise ConfigurationError(
+            f"{configuration.file}: there is no service address to add: `addresses.own` is empty, or the "
+            "in-memory kernel is configured"
+        )
     for address in configuration.gateway.addresses.own:
         if _is_answered(address, configuration.ike_probe_port):
-            print(f"{address} answers: another gateway holds it")
+            print(f"Skipped {address}: an IKE daemon already answers on it.")
         else:
             trio.run(_take, configuration, address)
-            print(f"{address} is here")
+            print(f"Added {address} to this gateway.")
 
 
 async def _take(configuration: Configuration, address: IpAddress) -> None:
@@ -58,7 +61,7 @@ async def _take(configuration: Configuration, address: IpAddress) -> None:
 
 
 def _is_answered(address: IpAddress, port: int) -> bool:
-    """True if an IKE daemon gives a sign of life there."""
+    """True if an IKE daemon answers a liveness probe at the address."""
     spi = os.urandom(IKE_SPI_BYTES)
     probe = encode_liveness_probe(
         spi_i=spi, key_exchange=os.urandom(KEY_EXCHANGE_BYTES), nonce=os.urandom(NONCE_BYTES_MIN)
@@ -73,7 +76,7 @@ def _is_answered(address: IpAddress, port: int) -> bool:
                 asked.sendto(marker + probe, (str(address), port))
                 answer = asked.recv(_DATAGRAM_BYTES_MAX)
             except OSError:
-                # Nobody, or an ICMP error that came at once.
+                # A timeout, or an immediate ICMP error.
                 time.sleep(max(0.0, _ANSWER_S - (time.monotonic() - started_s)))
                 continue
             if is_sign_of_life(answer.removeprefix(marker), spi_i=spi):

@@ -1,4 +1,4 @@
-"""`gossipsa addresses`: who holds each service address, and moving one by plan."""
+"""`gossipsa addresses`: lists, moves and pins service addresses."""
 
 from __future__ import annotations
 
@@ -10,17 +10,20 @@ import msgspec
 
 from gossipsa.addresses.status import AddressStatus
 from gossipsa.cli.asking import add_config, add_json, ask, ask_summary, print_json
-from gossipsa.cli.text_table import table
+from gossipsa.cli.text_table import print_table
 from gossipsa.errors import GossipsaError
+from gossipsa.plain_text import plain, plural
 
 _ACTIONS = ("list", "rehearse", "move", "pin", "unpin", "boot")
 _POLL_S = 0.2
 _TIMEOUT_S = 10.0
 _MINUTE_S, _HOUR_S, _DAY_S = 60, 3_600, 86_400
+_REASONS = {"home": "home gateway", "taken": "failover", "passed": "switchover", "found": "found at startup"}
+"""The table's wording for `AddressStatus.reason`."""
 
 
 class _Known(msgspec.Struct):
-    """What of a status is of interest."""
+    """The fields of the daemon's status that this command uses."""
 
     name: str
     addresses: tuple[AddressStatus, ...] = ()
@@ -34,13 +37,23 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=_ACTIONS,
         default="list",
-        help="rehearse: say what a move would do; move: to another gateway, with its clients; pin: keep it "
-        "where it is until that gateway dies; unpin: undo that; boot: take "
-        "those that belong here and at which nobody answers, without the daemon. Default: list",
+        help="list (default): show all service addresses; rehearse: show what a move would do; move: move "
+        "ADDRESS and its clients to another gateway; pin: keep ADDRESS here, even during a drain or "
+        "failback, unless this gateway fails; unpin: undo pin; boot: without the daemon, add this "
+        "gateway's own addresses unless another gateway answers on them",
     )
-    parser.add_argument("address", nargs="?", metavar="ADDRESS", help="one that this gateway holds")
-    parser.add_argument("--to", metavar="GATEWAY", default="", help="of a move; default: the first taker")
-    parser.add_argument("--force", action="store_true", help="also if clients would be lost")
+    parser.add_argument(
+        "address", nargs="?", metavar="ADDRESS", help="a service address that this gateway holds"
+    )
+    parser.add_argument(
+        "--to",
+        metavar="GATEWAY",
+        default="",
+        help="the gateway to move the address to (default: its first standby)",
+    )
+    parser.add_argument(
+        "--force", action="store_true", help="move the address even if some clients would have to reconnect"
+    )
     parser.set_defaults(command=_addresses)
 
 
@@ -56,19 +69,26 @@ def _addresses(options: argparse.Namespace) -> None:
         _list(known, as_json=options.json)
         return
     if options.address is None:
-        raise GossipsaError(f"{options.action} which address?")
+        raise GossipsaError(
+            f"`addresses {options.action}` needs a service address. `gossipsa addresses` lists them"
+        )
     status = _find(known, options.address)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
-        stays = "stays here until this gateway dies" if options.action == "pin" else "may move by plan"
-        print(f"{status.address} {stays}")
+        if options.action == "pin":
+            print(f"Pinned {status.address} to {known.name}. It moves only if this gateway fails.")
+        else:
+            print(f"Unpinned {status.address}. A drain or a failback can move it again.")
         return
     to = options.to or next(iter(status.takers), "")
     lost = _say_what_would_happen(status, to)
     if options.action == "rehearse":
         return
     if lost and not options.force:
-        raise GossipsaError(f"not moved: {lost} clients would have to connect anew; --force moves it anyway")
+        raise GossipsaError(
+            f"{status.address} was not moved, because {plural(lost, 'client')} would have to reconnect. Use "
+            "--force to move it anyway"
+        )
     ask(options.config, "address", address=status.address, action="move", to=to)
     _wait_until_held(options.config, status.address, to)
 
@@ -80,9 +100,11 @@ def _ask(config: Path) -> _Known:
 def _find(known: _Known, address: str) -> AddressStatus:
     status = next((each for each in known.addresses if each.address == address), None)
     if status is None:
-        raise GossipsaError(f"{address} is no service address: `gossipsa addresses` lists them")
+        raise GossipsaError(f"{plain(address)} is not a service address. `gossipsa addresses` lists them")
+    if not status.holder:
+        raise GossipsaError(f"no gateway holds {address}. Run `gossipsa doctor` to find the cause")
     if status.holder != known.name:
-        raise GossipsaError(f"{address} is held by {status.holder or 'nobody'}: ask there")
+        raise GossipsaError(f"{address} is held by {status.holder}. Run this command on that gateway")
     return status
 
 
@@ -91,34 +113,43 @@ def _list(known: _Known, *, as_json: bool) -> None:
         print_json(known.addresses)
         return
     if not known.addresses:
-        print("there are no service addresses: [addresses] of the configuration has them")
+        print("No service addresses are configured. See docs/service-addresses.md.")
         return
     rows = [
         (
             each.address,
-            " and ".join((each.holder, *each.others)) or "nobody",
-            "" if each.since_s is None else _duration(each.since_s),
-            f"{each.reason}, pinned" if each.pinned else each.reason,
+            " and ".join((each.holder, *each.others)) or "none",
+            None if each.since_s is None else _duration(each.since_s),
+            _REASONS.get(each.reason, each.reason) + (", pinned" if each.pinned else ""),
             each.home,
-            ", ".join(each.takers) or "nobody",
-            "" if each.clients is None else each.clients,
+            ", ".join(each.takers) or "none",
+            each.clients,
         )
         for each in known.addresses
     ]
-    headings = ("ADDRESS", "HELD BY", "FOR", "WHY", "HOME", "NEXT", "CLIENTS")
-    print("\n".join(table(headings, rows, right="CLIENTS")))
+    headings = ("ADDRESS", "HELD BY", "HELD FOR", "REASON", "HOME", "STANDBYS", "CLIENTS")
+    print_table(headings, rows, right="CLIENTS")
 
 
 def _say_what_would_happen(status: AddressStatus, to: str) -> int:
-    """Returns how many clients a move would lose."""
+    """Print the effect of a move, and return how many clients would have to reconnect."""
+    if not status.takers:
+        raise GossipsaError(
+            f"{status.address} has no standby. Another gateway must be alive, not draining, and list the "
+            "address in `addresses.takes`"
+        )
     if to not in status.takers:
-        takers = ", ".join(status.takers) or "nobody"
-        raise GossipsaError(f"{to or 'nobody'} cannot take {status.address}: {takers} can")
+        raise GossipsaError(
+            f"{to} is not a standby for {status.address}. Choose from: {', '.join(status.takers)}"
+        )
     clients = status.clients or 0
     lost = clients - status.kept.get(to, 0)
-    print(f"{status.address} would go to {to} with {clients - lost} of {clients} clients")
+    print(f"{status.address} would move to {to} with {clients - lost} of its {plural(clients, 'client')}.")
     if lost:
-        print(f"{lost} clients have no copy there that can be used: `gossipsa status --all` says why")
+        print(
+            f"{plural(lost, 'client has', 'clients have')} no usable copy on {to}. "
+            "`gossipsa explain CLIENT` gives the reason."
+        )
     return lost
 
 
@@ -128,9 +159,11 @@ def _wait_until_held(config: Path, address: str, to: str) -> None:
         time.sleep(_POLL_S)
         status = next(each for each in _ask(config).addresses if each.address == address)
         if status.holder == to:
-            print(f"{address} is at {to}")
+            print(f"Moved {address} to {to}.")
             return
-    raise GossipsaError(f"{to} has not taken {address} after {_TIMEOUT_S:g} s: its log says why")
+    raise GossipsaError(
+        f"{to} did not take over {address} within {_TIMEOUT_S:g} s. See `gossipsa events` for the cause"
+    )
 
 
 def _duration(seconds: int) -> str:

@@ -1,4 +1,4 @@
-"""What commands that ask the running daemon have in common."""
+"""Options and requests shared by the commands that talk to the running daemon."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from gossipsa.plain_text import plain_json, plain_values
 
 CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
-"""As in `config.py`, which would load most of the daemon."""
+"""Both repeat `config.py`, because importing that module would load most of the daemon."""
 
 _PRINTS_JSON = ContextVar("prints_json", default=False)
 _TABLE = re.compile(r"^\s*\[\s*([^\]]*?)\s*\]")
@@ -26,17 +26,23 @@ _SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
 def add_config(parser: argparse.ArgumentParser) -> None:
     """Adds `--config` to the parser of a command."""
     parser.add_argument(
-        "--config", type=Path, default=CONFIG_FILE, metavar="FILE", help=f"default: {CONFIG_FILE}"
+        "--config",
+        type=Path,
+        default=CONFIG_FILE,
+        metavar="FILE",
+        help=f"the gateway's configuration file (default: {CONFIG_FILE})",
     )
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
     """Adds `--json` to the parser of a command."""
-    parser.add_argument("--json", action="store_true", help="print JSON: docs/commands.md has the fields")
+    parser.add_argument(
+        "--json", action="store_true", help="print JSON; docs/reference/json.md describes the fields"
+    )
 
 
 def print_json(value: object) -> None:
-    """Prints what a program is to read."""
+    """Print a value as indented JSON that is safe on a terminal."""
     import msgspec  # noqa: PLC0415
 
     print(plain_json(msgspec.json.format(msgspec.json.encode(value)).decode()))
@@ -53,7 +59,7 @@ def output_format(*, is_json: bool) -> Iterator[None]:
 
 
 def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
-    """Asks the daemon that runs with a configuration. Raises GossipsaError.
+    """Send a request to the daemon that uses this configuration file. Raises GossipsaError.
 
     Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
     all commands and the web page, so that no such text can control the terminal or start a line of its own.
@@ -70,7 +76,7 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
 
 
 def ask_summary(config: Path) -> dict[str, Any]:
-    """The status without clients: those may be many."""
+    """The daemon's status without the list of clients, which can be long."""
     from gossipsa.daemon.admin_client import DaemonRefusedError  # noqa: PLC0415
 
     try:
@@ -81,13 +87,24 @@ def ask_summary(config: Path) -> dict[str, Any]:
 
 
 def admin_socket(config: Path) -> Path:
-    """Where the daemon answers. An edited file that cannot be read any more is no reason not to ask it.
+    """The path of the admin socket. An error elsewhere in the file must not cut the operator off.
 
     Raises:
-        ConfigurationError: there is no such file.
+        ConfigurationError: the file is missing or unreadable.
     """
     try:
         text = config.read_text(encoding="utf-8-sig", errors="replace")
+    except FileNotFoundError:
+        remedy = (
+            "This host is not set up as a gateway: run `gossipsa init`, or name another file with --config"
+            if config == CONFIG_FILE
+            else "Check the path given with --config"
+        )
+        raise ConfigurationError(f"{config}: cannot be read: the file does not exist. {remedy}") from None
+    except PermissionError:
+        raise ConfigurationError(
+            f"{config}: cannot be read: permission denied. Run the command with sudo"
+        ) from None
     except OSError as error:
         raise ConfigurationError(f"{config}: cannot be read: {error.strerror}") from None
     lines = [line for line in text.splitlines() if not line.lstrip().startswith("#")]
@@ -96,18 +113,18 @@ def admin_socket(config: Path) -> Path:
         return config.parent / named
     if not any("admin" in line for line in lines):
         return ADMIN_SOCKET
-    # Written in another way than everybody does.
+    # An unusual TOML form, such as an inline table, needs the full parser.
     from gossipsa.config import admin_socket_of  # noqa: PLC0415
 
     try:
         return admin_socket_of(config)
     except ConfigurationError as error:
-        print(f"gossipsa: warning: {error}. Asking the daemon at {ADMIN_SOCKET}", file=sys.stderr)
+        print(f"gossipsa: warning: {error}. Trying the default admin socket, {ADMIN_SOCKET}", file=sys.stderr)
         return ADMIN_SOCKET
 
 
 def _socket_line(lines: list[str]) -> str | None:
-    """The socket, if it stands in a line of its own below `[admin]`."""
+    """The value of a plain `socket = ...` line in the `[admin]` table, if there is one."""
     table = ""
     for line in lines:
         if begun := _TABLE.match(line):

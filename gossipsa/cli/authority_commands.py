@@ -1,4 +1,4 @@
-"""`gossipsa authority`: the operator's commands, on the machine where the authority's key is kept."""
+"""`gossipsa authority`: the commands that run on the machine that keeps the authority's key."""
 
 from __future__ import annotations
 
@@ -23,11 +23,15 @@ from gossipsa.cli.issuing import (
     admit_gateway,
     issue_identity,
     like_name,
+    read_own_trust_list,
     renew_identities,
 )
 from gossipsa.cli.passphrases import add_passphrase, make_key, open_key
+from gossipsa.cli.plan_view import advise_steps
+from gossipsa.cli.text_table import print_table
 from gossipsa.errors import ConfigurationError
-from gossipsa.key_files import read_identity, read_trust_list, take_text, trust_list_text, write_file
+from gossipsa.key_files import read_identity, take_text, trust_list_text, write_file
+from gossipsa.plain_text import plain
 from gossipsa.wire.authority import add_successor, end_level, first_trust_list, retire, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import SERIAL_BYTES
@@ -38,7 +42,7 @@ from gossipsa.wire.trust import Refusal, TrustList, serial_of_level
 
 TRUST_FILE = Path("trust")
 KEY_FILE = Path("authority.key")
-"""In the directory where the command is typed."""
+"""Both defaults are relative to the current directory."""
 
 
 def add_authority_commands(parser: argparse.ArgumentParser) -> None:
@@ -53,7 +57,7 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
             type=Path,
             default=TRUST_FILE,
             metavar="FILE",
-            help=f"the mesh's trust list, default: {TRUST_FILE}",
+            help=f"the mesh's trust list (default: ./{TRUST_FILE})",
         )
         return added
 
@@ -66,67 +70,68 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
             type=Path,
             default=KEY_FILE,
             metavar="FILE",
-            help=f"the authority's private key, default: {KEY_FILE}",
+            help=f"the authority's private key (default: ./{KEY_FILE})",
         )
-        add_passphrase(added, "", "of the key")
+        add_passphrase(added, "", "of the authority's key")
         return added
 
-    init = add_with_key("init", _init, "Make the authority of a new mesh: its key, and the first trust list.")
-    init.add_argument("--mesh", required=True, metavar="LABEL", help="two meshes with two labels never merge")
+    init = add_with_key("init", _init, "Create a mesh: the authority's key and the first trust list.")
+    init.add_argument(
+        "--mesh",
+        required=True,
+        metavar="LABEL",
+        help="the mesh's name; meshes with different names never merge",
+    )
     init.add_argument(
         "--current-protocol-only",
         action="store_true",
-        help="refuse gateways of the first release and its weaker handshake, as after `end-upgrade`; "
-        "recommended for every new mesh",
+        help="refuse gateways that run version 0.1.0, which has a weaker handshake; recommended for every "
+        "new mesh",
     )
-    add_issue(add_with_key("issue", issue_identity, "Sign the identity of a gateway, and print it."))
-    add_admit(
-        add_with_key(
-            "admit", admit_gateway, "Sign the identity of a gateway, and print its token to join with."
-        )
-    )
+    add_admit(add_with_key("admit", admit_gateway, "Admit a gateway to the mesh, and print its join token."))
+    add_json(add("show", _show, "Show the trust list and the issued mesh identities."))
     add_renew(
-        add_with_key(
-            "renew",
-            renew_identities,
-            "Sign the identities of all gateways anew, for the keys that they have.",
-        )
+        add_with_key("renew", renew_identities, "Renew the gateways' mesh identities before they expire.")
     )
-    revoked = add_with_key("revoke", _revoke, "Take identities back, in the next version of the trust list.")
+    revoked = add_with_key("revoke", _revoke, "Revoke a gateway's mesh identity.")
     which = revoked.add_mutually_exclusive_group(required=True)
-    which.add_argument("--name", help="all identities issued for this gateway until now")
-    which.add_argument("--identity", type=Path, metavar="FILE", help="this identity alone")
-    which.add_argument("--serial", metavar="HEX", help="the identity with this serial")
+    which.add_argument("--name", help="revoke every identity issued so far for the gateway with this name")
+    which.add_argument("--identity", type=Path, metavar="FILE", help="revoke only the identity in this file")
+    which.add_argument("--serial", metavar="HEX", help="revoke only the identity with this serial number")
     revoked.add_argument(
-        "--unlisted", action="store_true", help="also if it is not among the identities issued here"
+        "--unlisted", action="store_true", help="accept a name or serial number that is not in `trust.issued`"
     )
     _add_dry_run(revoked)
-    rotate = add_with_key(
-        "rotate", _rotate, "Give way to another authority: first let it be trusted too, later retire the old."
-    )
+    rotate = add_with_key("rotate", _rotate, "Replace the authority's key with a new one.")
     step = rotate.add_mutually_exclusive_group(required=True)
-    step.add_argument("--successor", type=Path, metavar="FILE", help="make the key of the next authority")
-    step.add_argument("--retire", metavar="TEXT", help="the authority to trust no more, as `show` prints it")
+    step.add_argument(
+        "--successor", type=Path, metavar="FILE", help="create a new authority key in FILE, and trust it too"
+    )
+    step.add_argument(
+        "--retire",
+        metavar="TEXT",
+        help="stop trusting the authority with this public key, as `show` prints it",
+    )
     add_passphrase(rotate, "successor-", "of the successor's key")
     _add_dry_run(rotate)
+    add_issue(add_with_key("issue", issue_identity, "Sign a mesh identity, to be installed by hand."))
     _add_dry_run(
         add_with_key(
-            "end-upgrade",
-            _end_upgrade,
-            "Refuse gateways of the first release and its weaker handshake. No gateway can then be "
-            "downgraded to that release.",
+            "end-upgrade", _end_upgrade, "Refuse version 0.1.0 and its weaker handshake from now on."
         )
     )
-    add_json(add("show", _show, "Print what the trust list says."))
 
 
 def _add_dry_run(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--dry-run", action="store_true", help="say what would follow, and write nothing")
+    parser.add_argument("--dry-run", action="store_true", help="show the effect, and write nothing")
 
 
 def _init(options: argparse.Namespace) -> None:
     if options.trust.exists():
-        raise ConfigurationError(f"{options.trust}: is there already: a mesh begins once")
+        raise ConfigurationError(
+            f"{options.trust}: already exists, so there is a mesh here. `gossipsa authority show` describes "
+            "it. To create another mesh, use another directory"
+        )
     seed = os.urandom(SIGNING_KEY_BYTES)
     authority = SigningKey.from_seed(seed)
     trust = first_trust_list(options.mesh, authority)
@@ -137,22 +142,26 @@ def _init(options: argparse.Namespace) -> None:
     begin_issued(options.trust)
     print(to_text(TextKind.AUTHORITY, authority.public))
     advise(
-        f"{options.key} signs for mesh {trust.mesh}: keep it off the gateways, and have a backup",
-        "the line above names the authority, for `rotate --retire` one day; `show` prints it again",
-        "next, on each gateway: gossipsa init",
-        f"then here, with the line that it prints: gossipsa authority admit{_files(options)} "
-        "'gossipsa-request:...'",
+        f"created mesh {trust.mesh}; its authority's public key is printed above",
+        f"{options.key} is the authority's private key: back it up, and keep it off the gateways",
+    )
+    advise_steps(
+        [
+            "On each gateway:\n  gossipsa init",
+            "Here, with the request that `init` prints:\n"
+            f"  gossipsa authority admit{_files(options)} 'gossipsa-request:...'",
+        ]
     )
 
 
 def _files(options: argparse.Namespace) -> str:
-    """The options that say where key and trust list are, if the next command needs them."""
+    """The --key and --trust options that a suggested command must repeat."""
     key = "" if options.key == KEY_FILE else f" --key {options.key}"
     return key + ("" if options.trust == TRUST_FILE else f" --trust {options.trust}")
 
 
 def _revoke(options: argparse.Namespace) -> None:
-    trust = read_trust_list(options.trust)
+    trust = read_own_trust_list(options.trust)
     issued = issued_under(options.trust, trust)
     serials: tuple[bytes, ...] = ()
     names: tuple[str, ...] = ()
@@ -161,7 +170,10 @@ def _revoke(options: argparse.Namespace) -> None:
     elif options.identity is not None:
         identity = read_identity(options.identity)
         if identity.mesh != trust.mesh or not trust.has_known(identity.authority):
-            raise ConfigurationError(f"{options.identity}: is not of the mesh of {options.trust}")
+            raise ConfigurationError(
+                f"{options.identity}: this identity was not issued by an authority of {options.trust} (mesh "
+                f"{trust.mesh}). Nothing was revoked"
+            )
         serials = (identity.serial,)
     else:
         serials = (_serial(options.serial),)
@@ -173,38 +185,37 @@ def _revoke(options: argparse.Namespace) -> None:
     _put_out(options, changed)
     for one in hit:
         before = trust.refusal(one, now_s=now_s)
-        advise(
-            f"identity {one.serial.hex()} of {one.name}: "
-            + (
-                f"did not count before: {before.value}"
-                if before
-                else "counts until the gateways have that list"
-            )
+        verb = (
+            "would be revoked" if options.dry_run else "is revoked as soon as the gateways have the new list"
         )
+        effect = f"was already invalid ({before.value})" if before else verb
+        advise(f"identity {one.serial.hex()} of {one.name} {effect}")
     for one in issued.identities:
         if changed.refusal(one, now_s=now_s) is None and any(one.has_keys_of(other) for other in hit):
             advise(
-                f"warning: identity {one.serial.hex()} of {one.name} is for the same key, and goes on "
-                f"counting. If the key is stolen: --name '{one.name}'"
+                f"warning: identity {one.serial.hex()} of {one.name} has the same key, and stays valid. "
+                f"If the key was stolen, revoke with --name '{one.name}'"
             )
 
 
 def _check_unlisted(wanted: str, issued: IssuedIdentities, file: Path) -> None:
-    """Of a name that is misspelt the stolen key would stay valid, and nobody would know."""
+    """Refuse an unknown name: after a typing error, a stolen key would stay valid unnoticed."""
     like = like_name(wanted, issued.names)
     if like:
-        raise ConfigurationError(f"no identity was issued for {wanted}, but for {like}: nothing is revoked")
+        raise ConfigurationError(
+            f"no identity was issued for {wanted}, so nothing was revoked. Did you mean {like}?"
+        )
     if issued.is_complete:
         names = ", ".join(issued.names) or "none"
         raise ConfigurationError(
-            f"{wanted} is not in {file}: nothing is revoked. Gateways there: {names}. "
-            "If the identity was issued elsewhere, or by an earlier release: --unlisted"
+            f"{wanted} is not in {file}, so nothing was revoked. Listed gateways: {names}. "
+            "If the identity was issued elsewhere, or by version 0.1.0, add --unlisted"
         )
-    advise(f"warning: {wanted} is not in {file}, which lists no earlier identities: is it spelt so?")
+    advise(f"warning: {wanted} is not in {file}, but that list is incomplete. Check the spelling")
 
 
 def _rotate(options: argparse.Namespace) -> None:
-    trust, authority = read_trust_list(options.trust), open_key(options)
+    trust, authority = read_own_trust_list(options.trust), open_key(options)
     if options.retire is not None:
         retired = take_text(TextKind.AUTHORITY, options.retire, bytes, whence="--retire")
         trust = retire(trust, authority, retired)
@@ -212,8 +223,9 @@ def _rotate(options: argparse.Namespace) -> None:
         left = _without_identity(options.trust, trust)
         if left:
             advise(
-                f"warning: these gateways would be expelled by that list: {', '.join(left)}. "
-                "Before you hand it on: `gossipsa authority renew`, and `gossipsa renew` on one gateway"
+                f"warning: the new list would expel {', '.join(left)}. "
+                "Before you install it, run `gossipsa authority renew` here and `gossipsa renew` "
+                "on one gateway"
             )
         return
     seed = os.urandom(SIGNING_KEY_BYTES)
@@ -229,23 +241,28 @@ def _rotate(options: argparse.Namespace) -> None:
     )
     _write_trust(options.trust, trust, new_key=options.successor)
     _tell_version(options.trust, trust)
-    advise(
-        f"then: gossipsa authority renew --key {options.successor} --trust {options.trust}, and hand what it "
-        "writes to one gateway, so that each has an identity of the successor",
-        f"only then: gossipsa authority rotate --key {options.successor} --trust {options.trust} "
-        f"--retire {to_text(TextKind.AUTHORITY, authority.public)}",
+    files = f"--key {options.successor} --trust {options.trust}"
+    advise(f"created {options.successor}, the successor's private key: back it up")
+    advise_steps(
+        [
+            "Install the new trust list, as shown above.",
+            "Renew all identities with the new key, and install them with `gossipsa renew` on one gateway:\n"
+            f"  gossipsa authority renew {files}",
+            "Only then retire the old authority, and install that trust list too:\n"
+            f"  gossipsa authority rotate {files} --retire {to_text(TextKind.AUTHORITY, authority.public)}",
+        ]
     )
 
 
 def _end_upgrade(options: argparse.Namespace) -> None:
-    trust = read_trust_list(options.trust)
+    trust = read_own_trust_list(options.trust)
     if trust.has_ended(OLDEST_LEVEL):
-        raise ConfigurationError(f"{options.trust}: the mesh already refuses gateways of the first release")
+        raise ConfigurationError(f"{options.trust}: the mesh already refuses version 0.1.0")
     _put_out(options, end_level(trust, open_key(options), OLDEST_LEVEL))
 
 
 def _without_identity(trust_file: Path, trust: TrustList) -> list[str]:
-    """Gateways with an identity whose authority is retired, and none that counts."""
+    """The gateways that have no valid identity because their authority is retired."""
     now_s = int(time.time())
     refusals: dict[str, set[Refusal | None]] = {}
     for identity in issued_under(trust_file, trust).identities:
@@ -256,28 +273,31 @@ def _without_identity(trust_file: Path, trust: TrustList) -> list[str]:
 
 
 def _show(options: argparse.Namespace) -> None:
-    trust = read_trust_list(options.trust)
+    trust = read_own_trust_list(options.trust)
     if options.json:
         print_json(_as_json(options.trust, trust))
         return
-    print(f"mesh {trust.mesh}, version {trust.version}")
-    for authority in trust.authorities:
-        print(f"trusts {to_text(TextKind.AUTHORITY, authority)}")
-    is_ended = trust.has_ended(OLDEST_LEVEL)
-    print(
-        "gateways of the first release are "
-        + ("refused" if is_ended else "part of the mesh, if there are any")
-    )
-    for serial in trust.revoked_serials:
-        if serial != serial_of_level(OLDEST_LEVEL):
-            print(f"revoked serial {serial.hex()}")
+    older = "refused" if trust.has_ended(OLDEST_LEVEL) else "allowed (`authority end-upgrade` refuses it)"
+    lines = [("Mesh", trust.mesh), ("Trust list", f"version {trust.version}")]
+    lines += [("Authority", to_text(TextKind.AUTHORITY, authority)) for authority in trust.authorities]
+    lines.append(("gossipsa 0.1.0", older))
+    upgrade = serial_of_level(OLDEST_LEVEL)
+    lines += [("Revoked serial", serial.hex()) for serial in trust.revoked_serials if serial != upgrade]
     for entry in trust.revoked_names:
         until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(entry.until_s))
-        print(f"revoked {entry.name}, as issued until {until}")
+        lines.append(("Revoked name", f"{entry.name} (identities issued up to {until})"))
+    for label, text in lines:
+        print(f"{label + ':':<16}{plain(text)}")
+    rows = []
     for identity in issued_under(options.trust, trust).identities:
         refusal = trust.refusal(identity, now_s=int(time.time()))
-        counts = f"does not count: {refusal.value}" if refusal else f"ends {date(identity.not_after_s)}"
-        print(f"issued {identity.name}, serial {identity.serial.hex()}, {counts}")
+        state = refusal.value if refusal else "valid"
+        rows.append((identity.name, identity.serial.hex(), date(identity.not_after_s), state))
+    print()
+    if rows:
+        print_table(("GATEWAY", "SERIAL", "EXPIRES", "STATUS"), rows)
+    else:
+        print(f"No issued identities are recorded in {issued_file(options.trust)}.")
 
 
 def _as_json(file: Path, trust: TrustList) -> dict[str, object]:
@@ -308,12 +328,15 @@ def _serial(text: str) -> bytes:
     except ValueError:
         serial = b""
     if len(serial) != SERIAL_BYTES:
-        raise ConfigurationError(f"--serial: must be {2 * SERIAL_BYTES} hexadecimal digits")
+        raise ConfigurationError(
+            f"--serial {text}: must be {2 * SERIAL_BYTES} hexadecimal digits, as `gossipsa "
+            "authority show` prints"
+        )
     return serial
 
 
 def _write_trust(file: Path, trust: TrustList, *, new_key: Path | None = None) -> None:
-    """Raises ConfigurationError; then a key that was made for that list is gone again."""
+    """Write the trust list. On failure, delete the key just created for it and raise ConfigurationError."""
     try:
         write_file(file, trust_list_text(encode(trust)))
     except ConfigurationError:
@@ -323,13 +346,14 @@ def _write_trust(file: Path, trust: TrustList, *, new_key: Path | None = None) -
 
 
 def _put_out(options: argparse.Namespace, trust: TrustList) -> None:
-    """Writes the next version, unless it is only asked for."""
+    """Write the new version of the trust list, except in a dry run."""
     if options.dry_run:
-        print(f"dry run: version {trust.version} was not written to {options.trust}")
+        print(f"Dry run: trust list version {trust.version} was not written to {options.trust}.")
         return
     _write_trust(options.trust, trust)
     _tell_version(options.trust, trust)
 
 
 def _tell_version(file: Path, trust: TrustList) -> None:
-    print(f"{file}: version {trust.version}; hand it to one gateway: gossipsa trust {file}")
+    print(f"Wrote trust list version {trust.version} to {file}.")
+    print(f"To apply it, copy it to any one gateway and run there: gossipsa trust {file.name}")

@@ -1,4 +1,4 @@
-"""The file of an authority's private key: sealed under a passphrase (Argon2id, XSalsa20-Poly1305)."""
+"""The file of an authority's private key: encrypted with a passphrase (Argon2id, XSalsa20-Poly1305)."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from gossipsa.wire.text_form import TextKind, to_text
 
 _OPERATIONS_MAX = 16
 _MEMORY_BYTES_MAX = 1 << 30
-"""A file from somewhere else must not eat up the operator's machine."""
+"""Limits for Argon2id, so that a crafted file cannot exhaust the operator's machine."""
 
 
 class _SealedKey(Value, frozen=True):
     salt: Annotated[bytes, Meta(max_length=pwhash.argon2id.SALTBYTES)]
-    """Empty: the key is not sealed."""
+    """Empty if the key is not encrypted."""
     operations: Annotated[int, Meta(ge=0, le=_OPERATIONS_MAX)]
     memory_bytes: Annotated[int, Meta(ge=0, le=_MEMORY_BYTES_MAX)]
     key: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=256)]
@@ -33,15 +33,15 @@ _DECODER: Decoder[_SealedKey] = Decoder(_SealedKey)
 
 
 def write_authority_key(file: Path, seed: bytes, *, passphrase: bytes | None, salt: bytes) -> None:
-    """Makes the file of an authority key.
+    """Creates the file of an authority key.
 
     Args:
         seed: 32 fresh random bytes.
-        passphrase: None leaves the key unsealed.
+        passphrase: None leaves the key unencrypted.
         salt: 16 fresh random bytes.
 
     Raises:
-        ConfigurationError: it is there already, or cannot be written.
+        ConfigurationError: the file already exists, or cannot be written.
     """
     if passphrase is None:
         sealed = _SealedKey(salt=b"", operations=0, memory_bytes=0, key=seed)
@@ -63,21 +63,21 @@ def read_authority_key(file: Path, *, passphrase: bytes | None) -> SigningKey:
     """Reads the file of an authority key.
 
     Raises:
-        ConfigurationError: missing, readable by others, no such key, or another passphrase.
+        ConfigurationError: missing, readable by others, not an authority key, or a wrong passphrase.
     """
     sealed = _read(file)
     if not sealed.salt:
         seed = sealed.key
     elif passphrase is None:
-        raise ConfigurationError(f"{file}: needs its passphrase")
+        raise ConfigurationError(f"{file}: the key is encrypted, and no passphrase was given")
     else:
         box = _box(passphrase, sealed.salt, sealed.operations, sealed.memory_bytes)
         try:
             seed = box.decrypt(sealed.key)
         except CryptoError:
-            raise ConfigurationError(f"{file}: the passphrase does not open it") from None
+            raise ConfigurationError(f"{file}: wrong passphrase") from None
     if len(seed) != SIGNING_KEY_BYTES:
-        raise ConfigurationError(f"{file}: is no authority key")
+        raise ConfigurationError(f"{file}: the authority key is damaged. Restore it from a backup")
     return SigningKey.from_seed(seed)
 
 
@@ -91,5 +91,7 @@ def _box(passphrase: bytes, salt: bytes, operations: int, memory_bytes: int) -> 
             SecretBox.KEY_SIZE, passphrase, salt, opslimit=operations, memlimit=memory_bytes
         )
     except (CryptoError, ValueError, TypeError, RuntimeError):
-        raise ConfigurationError("the key cannot be derived from the passphrase") from None
+        raise ConfigurationError(
+            "cannot derive a key from the passphrase: not enough free memory, or a damaged key file"
+        ) from None
     return SecretBox(key)

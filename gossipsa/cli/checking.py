@@ -1,4 +1,4 @@
-"""`gossipsa check`."""
+"""`gossipsa check`: validates the configuration and key files, without the daemon."""
 
 from __future__ import annotations
 
@@ -16,32 +16,41 @@ from gossipsa.cli.address_advice import address_complaints, describe_addresses
 from gossipsa.cli.asking import add_config, add_json, print_json
 from gossipsa.config import Configuration, load_configuration
 from gossipsa.mesh.trust_keeper import WARN_DAYS
+from gossipsa.plain_text import plain, plural
 from gossipsa.wire.keyring import Keyring
 
 _DAY_S = 86_400
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
-    """What the configuration means: `gossipsa check --json`."""
+    """The effective configuration, as `gossipsa check --json` prints it."""
 
     configuration: str
+    """The path of the configuration file."""
     gateway: str
+    """The gateway's name, from its mesh identity."""
     mesh: str
+    """The name of the mesh."""
     site: str
+    """The site in the mesh identity."""
     zone: str
+    """The failure zone in the mesh identity."""
     seeds: tuple[str, ...]
+    """The seeds through which the gateway joins the mesh."""
     ike_addresses: tuple[str, ...]
-    """Where clients reach the IKE daemon."""
+    """The addresses at which clients reach the IKE daemon."""
     service_addresses: tuple[str, ...]
-    """In words."""
+    """Sentences that describe the service addresses."""
     serial: str
-    """Of the identity, in hexadecimal."""
+    """The serial number of the mesh identity, in hexadecimal."""
     ends: int
-    """When it ends, in Unix seconds."""
+    """When the mesh identity expires, in Unix seconds."""
     trust_version: int
+    """The version of the trust list."""
     warnings: tuple[str, ...]
+    """Settings that are valid but likely to cause harm."""
     local_ike_addresses: tuple[str, ...] = ()
-    """The host's side of each of `ike_addresses`, which differs behind a NAT."""
+    """The local address behind each of `ike_addresses`. It differs behind a NAT."""
 
 
 def add_check(parser: argparse.ArgumentParser) -> None:
@@ -61,7 +70,7 @@ def _check(options: argparse.Namespace) -> None:
         mesh=own.mesh,
         site=own.site,
         zone=own.zone,
-        seeds=tuple(map(str, configuration.gateway.seeds)),
+        seeds=tuple(map(str, (*configuration.gateway.seeds, *configuration.seed_names))),
         ike_addresses=tuple(map(str, configuration.gateway.ike_addresses)),
         local_ike_addresses=tuple(map(str, configuration.gateway.local_ike_addresses)),
         service_addresses=tuple(describe_addresses(configuration)),
@@ -82,16 +91,20 @@ def _check(options: argparse.Namespace) -> None:
 def _describe(checked: Checked) -> Iterator[str]:
     ends = time.strftime("%Y-%m-%d", time.gmtime(checked.ends))
     days = (checked.ends - int(time.time())) // _DAY_S
-    where = f"{checked.configuration}: gateway {checked.gateway} of mesh {checked.mesh}"
-    yield f"{where}, {len(checked.seeds)} seeds"
     addresses = (
         public if local in (None, public) else f"{public} (local address {local}, behind a NAT)"
         for public, local in zip_longest(checked.ike_addresses, checked.local_ike_addresses)
     )
-    yield f"clients reach the IKE daemon at {', '.join(addresses)}"
-    yield from checked.service_addresses
-    yield f"identity {checked.serial}: ends {ends}, in {days} days"
-    yield f"trust list: version {checked.trust_version}"
+    yield f"{checked.configuration} is valid."
+    rows = [
+        ("Gateway", f"{checked.gateway}, in mesh {checked.mesh}"),
+        ("Seeds", ", ".join(checked.seeds) or "none"),
+        ("IKE addresses", ", ".join(addresses)),
+        *(("Service addresses", line) for line in checked.service_addresses),
+        ("Mesh identity", f"{checked.serial}, expires on {ends} (in {plural(days, 'day')})"),
+        ("Trust list", f"version {checked.trust_version}"),
+    ]
+    yield from (f"  {label + ':':<19}{plain(text)}" for label, text in rows)
 
 
 def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]:
@@ -99,22 +112,22 @@ def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]
     if configuration.xfrm is not None:
         yield from _kernel_complaints()
     if keyring.calendar.is_implausible:
-        yield "this host's clock is not within the validity of the identity"
+        yield "this host's clock is outside the validity period of its mesh identity. Check NTP"
     elif keyring.own.not_after_s - int(time.time()) < WARN_DAYS * _DAY_S:
         yield (
-            "the identity ends soon: `gossipsa authority renew` at the authority, then "
-            "`gossipsa renew FILE` here"
+            f"the mesh identity expires within {WARN_DAYS} days. Run `gossipsa authority renew` on the "
+            "authority's machine, then `gossipsa renew FILE` on one gateway"
         )
 
 
 def _kernel_complaints() -> Iterator[str]:
-    """What of this host's kernel harms IPsec, with gossipsa or without."""
+    """Warnings about kernel modules that harm IPsec, with or without gossipsa."""
     from gossipsa.kernel.xfrm.offload_modules import has_segmentation  # noqa: PLC0415
 
     for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload")):
         if has_segmentation(family):
             yield (
-                f"with the kernel's {module}, large packets of virtual machines can be encrypted under one "
-                f"sequence number: `modprobe -r {module}`, and `install {module} /bin/false` in "
-                "/etc/modprobe.d/ keep it away"
+                f"the kernel module {module} can encrypt several segments of a virtual machine's large "
+                f"packet with the same sequence number. Unload it with `modprobe -r {module}`, and add "
+                f"`install {module} /bin/false` to a file in /etc/modprobe.d/"
             )

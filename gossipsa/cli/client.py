@@ -1,4 +1,4 @@
-"""`gossipsa client`: on the computers of those who connect, not on gateways."""
+"""`gossipsa client`: the client agent, which runs on VPN clients and not on gateways."""
 
 from __future__ import annotations
 
@@ -15,29 +15,38 @@ if TYPE_CHECKING:
     from gossipsa.client.settings import ClientSettings
 
 _CLIENT_FILE = Path("/etc/gossipsa/client.toml")
-"""As in `client/settings.py`, which would load what reads configurations."""
+"""Repeats `client/settings.py`, because importing that module would load the configuration reader."""
 
 
 class HelperAbsentError(GossipsaError):
-    """`gossipsa client` does not run here."""
+    """The client agent is not running on this host."""
 
 
 def add_client(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("what", nargs="?", choices=("run", "status"), default="run", help="default: run")
+    parser.add_argument(
+        "what",
+        nargs="?",
+        choices=("run", "status"),
+        default="run",
+        help="run (default): run the agent in the foreground; status: show what the running agent knows",
+    )
     parser.add_argument(
         "--gateway",
         action="append",
         default=[],
         metavar="NAME",
-        help="another gateway that may take over, by name or address; as a rule the own gateway tells",
+        help="the DNS name or address of a standby; rarely needed, because the client's gateway reports its "
+        "standbys; repeatable",
     )
-    parser.add_argument("--port", type=int, help="port of strongSwan here behind a NAT; default: 4500")
+    parser.add_argument(
+        "--port", type=int, help="the local NAT-T port of strongSwan on this client (default: 4500)"
+    )
     parser.add_argument(
         "--config",
         type=Path,
         default=_CLIENT_FILE,
         metavar="FILE",
-        help=f"default: {_CLIENT_FILE}, which need not exist",
+        help=f"the agent's configuration file, which is optional (default: {_CLIENT_FILE})",
     )
     add_json(parser)
     parser.set_defaults(command=_client)
@@ -68,7 +77,7 @@ def _settings(options: argparse.Namespace) -> ClientSettings:
         if complaint := gateway_complaint(name):
             raise ConfigurationError(f"--gateway: {complaint}")
     if options.port is not None and not 1 <= options.port <= 65_535:
-        raise ConfigurationError(f"--port: is {options.port}, but must be 1 to 65535")
+        raise ConfigurationError(f"--port is {options.port}, but must be 1 to 65535")
     return msgspec.structs.replace(
         settings,
         gateways=(*settings.gateways, *options.gateway),
@@ -82,8 +91,8 @@ def _status(settings: ClientSettings, *, as_json: bool) -> None:
     report = read_report(settings.status_file, now_s=time.monotonic())
     if report is None:
         raise HelperAbsentError(
-            "the helper does not run: if your gateway fails, you may have to connect again. "
-            "Start it: systemctl enable --now gossipsa-client"
+            "the client agent is not running, so you may have to reconnect if your gateway fails. "
+            "Start it with `sudo systemctl enable --now gossipsa-client`"
         )
     if as_json:
         print_json({"connections": report.connections, "error": report.error})

@@ -1,4 +1,4 @@
-"""One client in words: where it is, and what would become of it."""
+"""Describes one client for people: its owner, and what would happen if the owner failed."""
 
 from __future__ import annotations
 
@@ -8,19 +8,21 @@ import msgspec
 
 from gossipsa.cli.found_client import FoundClient
 from gossipsa.cli.times import duration, local_time, now_s
+from gossipsa.plain_text import form_for, plural
 from gossipsa.replication.obstacles import Obstacle
 
 _TAKEOVERS = {
-    "waiting": "waits for its turn to take it over",
-    "claiming": "asks the other gateways whether it may take it over",
-    "queued": "takes it over next",
-    "installing": "is taking it over",
-    "redirecting": "has told the client to come, and waits for its answer",
-    "activating": "is taking it over: the client has answered",
-    "yielded": "leaves it to another gateway",
-    "removing": "gives up taking it over for the moment",
-    "held": "could not take it over, and tries again later",
+    "waiting": "is waiting for its turn to take over the client",
+    "claiming": "is agreeing with the other replicas which of them takes over the client",
+    "queued": "has queued the client for takeover",
+    "installing": "is installing the client's SAs",
+    "redirecting": "has sent the redirect, and is waiting for the client to confirm it",
+    "activating": "is completing the takeover: the client has confirmed the redirect",
+    "yielded": "is leaving the client to another standby",
+    "removing": "has abandoned this takeover attempt, and is removing the client's SAs",
+    "held": "could not take over the client, and will try again",
 }
+_REASONS = "docs/troubleshooting.md explains each reason and its remedy."
 
 
 class Remark(msgspec.Struct, frozen=True):
@@ -31,69 +33,64 @@ class Remark(msgspec.Struct, frozen=True):
 
 
 def headline(client: FoundClient) -> str:
-    """Where it is."""
+    """One sentence that says which gateway serves the client."""
     name = client.names[0] if client.names else client.client
     if client.status is None:
-        return f"{name} is gone: no gateway serves it or has a copy"
+        return f"{name} is not connected: no gateway serves it or has a copy of its state"
     if client.owner_answers:
         return f"{name} is served by {client.owner}{_since(client.since)}"
-    return f"{name} was served by {client.owner} when its copies were made; {client.owner} does not answer"
+    return f"{name} was last served by {client.owner}, which does not answer"
 
 
 def particulars(client: FoundClient) -> Iterator[tuple[str, str]]:
-    """What is known of it, with labels."""
+    """The client's details, each with a label."""
     status = client.status
-    rows = [("names", ", ".join(client.names[1:]))]
-    if status is not None:
-        children = f"{status.children} CHILD_SA{'' if status.children == 1 else 's'}"
-        rows += [
-            ("outside", status.remote),
-            ("connection", f"{status.connection or '?'}, {children}"),
-            ("IKE_SA", status.ike_spis),
+    if status is None:
+        rows = [("Addresses", ", ".join(client.names[1:]))]
+    else:
+        rows = [
+            ("Virtual IP", ", ".join(status.virtual_addresses)),
+            ("Remote address", status.remote),
+            ("Connection", f"{status.connection or 'unnamed'}, {plural(status.children, 'CHILD_SA')}"),
+            ("IKE SPIs", status.ike_spis),
         ]
-    rows.append(("id", client.client))
+    rows.append(("Client ID", client.client))
     rows += [
-        ("copy at", f"{copy.gateway}: {'can take it over' if copy.usable else copy.because}")
+        ("Replica", f"{copy.gateway}: {'ready to take over' if copy.usable else copy.because}")
         for copy in client.copies
     ]
     yield from ((label, text) for label, text in rows if text)
 
 
 def prospects(client: FoundClient) -> Iterator[Remark]:
-    """What would come next."""
-    under_way = {own: _TAKEOVERS[role] for own, role in client.roles.items() if role in _TAKEOVERS}
-    yield from (Remark(f"{own} {what}") for own, what in under_way.items())
+    """Takeovers in progress, or what would happen if the client's owner failed now."""
+    in_progress = {own: _TAKEOVERS[role] for own, role in client.roles.items() if role in _TAKEOVERS}
+    yield from (Remark(f"{own} {what}.") for own, what in in_progress.items())
     if not client.owner_answers or client.status is None:
-        if client.status is not None and not under_way:
-            holders, verb = ", ".join(client.roles), "has" if len(client.roles) == 1 else "have"
-            yield Remark(f"{holders} {verb} a copy; nobody is taking it over")
+        if client.status is not None and not in_progress:
+            replicas, verb = ", ".join(client.roles), form_for(len(client.roles), "has", "have")
+            yield Remark(f"{replicas} {verb} a copy of the client's state, but no takeover is in progress.")
         return
+    unprotected = f"unprotected: if {client.owner} failed now, the client would have to reconnect"
     if reason := client.status.unprotected_because:
+        yield Remark(f"{unprotected} ({reason})", is_warning=True)
+        yield Remark(_REASONS)
+    elif client.taker and client.status.nat == "closed":
+        yield Remark(f"If {client.owner} failed now, {client.taker} would try to take over.")
         yield Remark(
-            f"it cannot be moved: if {client.owner} dies now, the client has to reconnect. {reason}",
+            f"the client's NAT may block the redirect from {client.taker}. Use a service address or the "
+            "client agent: see docs/planning.md",
             is_warning=True,
         )
-        yield Remark("docs/client-not-carried.md explains each reason")
-        return
-    if client.taker:
-        yield Remark(
-            f"if {client.owner} died now, {client.taker} would take it over: the first copy that can"
-        )
-        if client.status.nat == "closed":
-            nat = f"it is behind a NAT that may keep {client.taker} out: docs/behind-nat.md"
-            yield Remark(nat, is_warning=True)
-        return
-    reasons = {Obstacle.of(copy.because) for copy in client.copies if not copy.usable}
-    if not client.copies:
-        yield Remark("it cannot be moved now: no other gateway has a copy", is_warning=True)
-    elif reasons == {Obstacle.OTHER}:
-        yield Remark("it cannot be moved now: no copy can be used yet", is_warning=True)
+    elif client.taker:
+        yield Remark(f"Protected: if {client.owner} failed now, {client.taker} would take over.")
+    elif not client.copies:
+        yield Remark(f"{unprotected} (no other gateway has a copy of its state)", is_warning=True)
+    elif {Obstacle.of(copy.because) for copy in client.copies if not copy.usable} == {Obstacle.OTHER}:
+        yield Remark(f"{unprotected} (no replica is ready yet)", is_warning=True)
     else:
-        yield Remark(
-            "it cannot be moved: if its gateway dies, it has to connect anew. docs/client-not-carried.md "
-            "says what helps against each of these reasons",
-            is_warning=True,
-        )
+        yield Remark(f"{unprotected} (no replica can take it over)", is_warning=True)
+        yield Remark(_REASONS)
 
 
 def _since(since: float | None) -> str:

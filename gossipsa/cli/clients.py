@@ -1,36 +1,45 @@
-"""`gossipsa clients`: the clients that this gateway serves, or has copies of."""
+"""`gossipsa clients`: the clients that this gateway owns, or is a replica for."""
 
 from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.status import is_like
-from gossipsa.cli.status_view import refusals_table
-from gossipsa.cli.text_table import heading, table
+from gossipsa.cli.text_table import print_table
+from gossipsa.plain_text import plain
 from gossipsa.replication.obstacles import summarise
 from gossipsa.status import ClientStatus
 
 _OWNER = "owner"
 _CLOSED = "closed"
-"""Of `ClientStatus.nat`."""
+"""The value of `ClientStatus.nat` for a client whose NAT may block a redirect."""
 
 
 def add_clients(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     add_json(parser)
     parser.add_argument(
-        "text", nargs="?", default="", metavar="TEXT", help="only those with this in a name or an address"
+        "text",
+        nargs="?",
+        default="",
+        metavar="TEXT",
+        help="list only clients whose identity, address, connection name, ID or SPI contains TEXT",
     )
-    parser.add_argument("--copies", action="store_true", help="also those whose copies are kept here")
+    parser.add_argument(
+        "--copies",
+        action="store_true",
+        help="also list other gateways' clients for which this gateway is a replica",
+    )
     parser.add_argument(
         "--cannot-be-moved",
         action="store_true",
-        help="only those that no gateway could take over if this one died, and why",
+        help="list only unprotected clients, which would not fail over, with the reasons",
     )
     parser.set_defaults(command=_clients)
 
@@ -42,29 +51,21 @@ def _clients(options: argparse.Namespace) -> None:
         print_json({"gateway": answer["name"], "clients": chosen})
         return
     clients = msgspec.convert(chosen, tuple[ClientStatus, ...])
-    if options.cannot_be_moved:
-        refused = tuple(client for client in clients if client.refusals)
-        for line in refusals_table(refused):
-            print(line)
-        others = [
-            (_name(client), client.remote, client.unprotected_because)
-            for client in clients
-            if client.unprotected_because and client.unprotected_because not in client.refusals.values()
+    if not clients:
+        print(_say_none(answer, options), file=sys.stderr)
+    elif options.cannot_be_moved:
+        rows = [
+            (_name(each), each.remote, each.connection, *why) for each in clients for why in _reasons(each)
         ]
-        if others:
-            print(heading("unprotected"))
-            for line in table(("client", "outside", "because"), others):
-                print(line)
-        # A daemon of an earlier release gives no reason.
-        behind = [client for client in clients if client.nat == _CLOSED and not client.unprotected_because]
-        if behind:
-            print(heading("perhaps not, by a NAT that may keep others out: docs/behind-nat.md"))
-            for line in table(("client", "outside"), [(_name(each), each.remote) for each in behind]):
-                print(line)
-        immovable = answer.get("immovable", {})
-        if immovable:
-            print(summarise(immovable), file=sys.stderr)
-        return
+        print_table(("CLIENT", "REMOTE ADDRESS", "CONNECTION", "STANDBY", "REASON"), rows)
+        print("docs/troubleshooting.md explains each reason and its remedy.", file=sys.stderr)
+    else:
+        _list(clients)
+    if options.cannot_be_moved and (immovable := answer.get("immovable")):
+        print(summarise(immovable), file=sys.stderr)
+
+
+def _list(clients: Sequence[ClientStatus]) -> None:
     rows = [
         (
             _name(client),
@@ -76,8 +77,29 @@ def _clients(options: argparse.Namespace) -> None:
         )
         for client in clients
     ]
-    for line in table(("client", "address", "outside", "served by", "copies at", "movable"), rows):
-        print(line)
+    print_table(("CLIENT", "VIRTUAL IP", "REMOTE ADDRESS", "OWNER", "REPLICAS", "PROTECTED"), rows)
+
+
+def _reasons(client: ClientStatus) -> Iterator[tuple[str, str]]:
+    """Why a client is unprotected, each reason with the standby to which it applies."""
+    yield from client.refusals.items()
+    if client.unprotected_because and client.unprotected_because not in client.refusals.values():
+        yield "all", client.unprotected_because
+    # A daemon before 0.3.0 reports the NAT, but does not count it as a reason.
+    if client.nat == _CLOSED and not client.unprotected_because:
+        yield "all", "the client's NAT may block the redirect"
+
+
+def _say_none(status: dict[str, Any], options: argparse.Namespace) -> str:
+    """The message in place of an empty table. It must not suggest that every client is protected."""
+    matching = f" matching '{plain(options.text)}'" if options.text else ""
+    if options.cannot_be_moved:
+        obstacle = (status.get("rehearsal") or {}).get("obstacle")
+        if obstacle:
+            return f"No client of {status['name']} can fail over: {obstacle}"
+        return f"{status['name']} reports no unprotected clients{matching}."
+    hint = " `gossipsa explain` searches the whole mesh." if options.text else ""
+    return f"{status['name']} has no clients{matching}.{hint}"
 
 
 def _name(client: ClientStatus) -> str:
@@ -86,7 +108,7 @@ def _name(client: ClientStatus) -> str:
 
 def _movable(client: ClientStatus) -> str:
     if client.movable and client.nat == _CLOSED:
-        return "yes, if its NAT lets others in"
+        return "only if its NAT allows it"
     if client.unprotected_because:
         return f"no ({client.unprotected_because.partition(':')[0]})"
     return {True: "yes", False: "no", None: ""}[client.movable]

@@ -1,4 +1,4 @@
-"""What is known of a command before it is loaded."""
+"""The description of a command that is available before its module is imported."""
 
 from __future__ import annotations
 
@@ -6,14 +6,16 @@ from typing import NamedTuple
 
 
 class Command(NamedTuple):
-    """One command.
+    """One top-level command.
 
     Attributes:
-        place: `module:function` in this package; the function adds the arguments to the command's parser, and
-            sets the default `command` to what carries it out.
-        text: what `--help` says of it.
+        place: `module:function` in this package. The function adds the command's arguments to its parser, and
+            sets the default `command` to the function that runs it.
+        text: the one-line summary in `gossipsa --help`.
+        group: the heading under which `gossipsa --help` lists the command.
     """
 
     name: str
     place: str
     text: str
+    group: str = "Other commands"

@@ -1,6 +1,6 @@
-"""`gossipsa COMMAND`: which commands there are, and the way from what was typed to what it does.
+"""`gossipsa COMMAND`: the table of commands, and the entry point that runs one.
 
-A command is loaded only when it is asked for: `status` must answer at once, also on a slow machine.
+A command's module is imported only when the command is used, so that `status` starts fast on a slow machine.
 """
 
 from __future__ import annotations
@@ -9,93 +9,84 @@ import argparse
 import os
 import sys
 from collections.abc import Iterator, Sequence
-from functools import partial
 from importlib import import_module
 
 from gossipsa.cli.asking import output_format
 from gossipsa.cli.command import Command
-from gossipsa.cli.enrolment_commands import ENROLMENT_COMMANDS
+from gossipsa.cli.command_parser import CommandParser
 from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
 
 EXIT_FAILED = 1
 EXIT_CONFIGURATION = 78
-"""EX_CONFIG of sysexits.h: starting again does not help."""
+"""EX_CONFIG of sysexits.h: retrying does not help."""
 EXIT_INTERRUPTED = 130
-"""As of a program that SIGINT ends."""
+"""The shell's status for a program that SIGINT killed."""
 EXIT_UNREAD = 141
-"""As of a program that SIGPIPE ends."""
-_COLUMNS = 80
+"""The shell's status for a program that SIGPIPE killed."""
 
+_GROUPS = {
+    "Get started": (
+        ("demo", "demo:add_demo", "Show a failover on this machine, without root or strongSwan."),
+        (
+            "authority",
+            "authority_commands:add_authority_commands",
+            "Create a mesh; admit, renew and revoke its gateways.",
+        ),
+        ("init", "init:add_init", "Configure this gateway and print its enrolment request."),
+        ("join", "join:add_join", "Join the mesh with a token from `authority admit`."),
+        ("doctor", "doctor:add_doctor", "Find problems on this gateway and in the mesh."),
+    ),
+    "Monitor": (
+        ("status", "status:add_status", "Show the health of this gateway and the mesh."),
+        ("members", "members:add_members", "List the gateways of the mesh."),
+        ("clients", "clients:add_clients", "List this gateway's clients and their protection."),
+        ("explain", "explain:add_explain", "Show one client's gateway, standbys and history."),
+        ("events", "events:add_events", "Show recent events from all gateways."),
+        ("page", "page:add_page", "Serve a live web page of the mesh."),
+        ("metrics", "metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
+    ),
+    "Test failover and do maintenance": (
+        ("rehearse", "rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("drain", "draining:add_drain", "Move all clients to other gateways."),
+        ("undrain", "draining:add_undrain", "Put a drained gateway back into service."),
+        ("addresses", "addresses:add_addresses", "List, move and pin service addresses (floating IPs)."),
+        ("restart", "restarting:add_restart", "Restart the daemon without interrupting clients."),
+        ("leave", "leaving:add_leave", "Leave the mesh and stop the daemon."),
+    ),
+    "Manage keys and mesh identities": (
+        ("renew", "renew:add_renew", "Install renewed mesh identities on all gateways."),
+        ("trust", "trust:add_trust", "Install a new trust list on all gateways."),
+        ("genkey", "gateway_key:add_genkey", "Create a gateway key and print its enrolment request."),
+        ("request", "gateway_key:add_request", "Print the enrolment request for an existing key."),
+    ),
+    "On a VPN client": (("client", "client:add_client", "Run the client agent, or show its status."),),
+    "System": (
+        ("run", "running:add_run", "Run the daemon in the foreground."),
+        ("check", "checking:add_check", "Validate the configuration and key files."),
+        ("ha-guard", "ha_guard:add_ha_guard", "Protect the keys that charon sends from local users."),
+        ("completion", "completion:add_completion", "Print the completion script for bash or zsh."),
+    ),
+}
 
-COMMANDS = (
-    Command("run", "running:add_run", "Run the daemon in the foreground."),
-    Command(
-        "check", "checking:add_check", "Read the configuration and the private key, and say what is wrong."
-    ),
-    Command("status", "status:add_status", "Show members, clients and copies of the running daemon."),
-    Command(
-        "explain", "explain:add_explain", "Say where one client is, what happened to it, and what would."
-    ),
-    Command("clients", "clients:add_clients", "List the clients that this gateway serves."),
-    Command("members", "members:add_members", "List the gateways of the mesh."),
-    Command("events", "events:add_events", "Show what the gateways of the mesh report, in one stream."),
-    Command("page", "page:add_page", "Serve the live page of the mesh for a browser."),
-    Command(
-        "rehearse", "rehearse:add_rehearse", "Say what would become of a gateway's clients if it died now."
-    ),
-    Command(
-        "metrics", "metrics:add_metrics", "Print metrics of the running daemon in Prometheus text format."
-    ),
-    Command("leave", "leaving:add_leave", "Have the running daemon leave the mesh for good, and stop."),
-    Command(
-        "restart",
-        "restarting:add_restart",
-        "Have the program, as it is installed now, take the place of the running daemon.",
-    ),
-    Command("trust", "trust:add_trust", "Hand a trust list to the running daemon, and so to the mesh."),
-    Command(
-        "drain",
-        "draining:add_drain",
-        "Move all clients of this gateway to others, one by one, and take none over, until `undrain`.",
-    ),
-    Command("undrain", "draining:add_undrain", "Let this gateway keep copies and take clients over again."),
-    Command(
-        "addresses", "addresses:add_addresses", "Show who holds each service address, and move one by plan."
-    ),
-    Command(
-        "genkey", "gateway_key:add_genkey", "Make a private key file, and print the request for an identity."
-    ),
-    Command(
-        "request", "gateway_key:add_request", "Print the request for an identity for a private key file."
-    ),
-    *ENROLMENT_COMMANDS,
-    Command(
-        "ha-guard", "ha_guard:add_ha_guard", "Keep local users from the port on which charon sends keys."
-    ),
-    Command(
-        "client",
-        "client:add_client",
-        "On a client: keep the way open from gateways that would take over. `client status` tells.",
-    ),
-    Command("completion", "completion:add_completion", "Print the completion script for a shell."),
-)
+COMMANDS = tuple(Command(*row, group=group) for group, rows in _GROUPS.items() for row in rows)
+"""In the order in which a new user needs them."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Runs a command and returns the exit status: 0, or one of those above."""
+    """Run a command and return its exit status."""
     try:
         try:
             return _main(sys.argv[1:] if arguments is None else arguments)
         finally:
             sys.stdout.flush()
     except BrokenPipeError:
-        # Whoever read our output has enough of it. What is left must not be written at the end either.
+        # The reader closed the pipe. Discard buffered output, or the flush at exit would fail too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_UNREAD
     except KeyboardInterrupt:
-        # That is how to end `events --follow` and `drain --wait`.
+        # Ctrl-C is the normal way to stop `events --follow` and `drain --wait`.
         return EXIT_INTERRUPTED
 
 
@@ -103,40 +94,18 @@ def build_parser(*, loaded: frozenset[str] | None = None) -> argparse.ArgumentPa
     """The parser of the whole command line.
 
     Args:
-        loaded: commands whose arguments are wanted; None for all.
+        loaded: the commands whose modules are imported to add their arguments; None for all.
     """
-    formatter = partial(argparse.HelpFormatter, width=_columns() - 2)
-    parser = argparse.ArgumentParser(
-        prog="gossipsa",
-        description="Distributed failover for IPsec gateways.",
-        allow_abbrev=False,
-        formatter_class=formatter,
-    )
-    parser.add_argument("--version", action=_PrintVersion, nargs=0, help="print the release, and exit")
+    parser = CommandParser(prog="gossipsa", description="Failover for IPsec gateways.")
+    parser.add_argument("--version", action=_PrintVersion, nargs=0, help="print the version and exit")
+    parser.groups = {group: [name for name, *_ in rows] for group, rows in _GROUPS.items()}
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     for command in COMMANDS:
-        added = commands.add_parser(
-            command.name,
-            help=command.text,
-            description=command.text,
-            allow_abbrev=False,
-            formatter_class=formatter,
-        )
+        added = commands.add_parser(command.name, help=command.text, description=command.text)
         if loaded is None or command.name in loaded:
             module, function = command.place.split(":")
             getattr(import_module(f"gossipsa.cli.{module}"), function)(added)
     return parser
-
-
-def _columns() -> int:
-    """As argparse would find out by `shutil`, which loads three compressors."""
-    given = os.environ.get("COLUMNS", "")
-    if given.isdecimal() and int(given):
-        return int(given)
-    try:
-        return os.get_terminal_size().columns or _COLUMNS
-    except OSError:
-        return _COLUMNS
 
 
 class _PrintVersion(argparse.Action):
@@ -146,6 +115,8 @@ class _PrintVersion(argparse.Action):
 
 
 def _main(arguments: Sequence[str]) -> int:
+    if arguments and arguments[0] == "help":
+        arguments = [*arguments[1:], "--help"]
     options = build_parser(loaded=frozenset(arguments[:1])).parse_args(arguments)
     try:
         with output_format(is_json=getattr(options, "json", False)):
@@ -162,7 +133,7 @@ def _main(arguments: Sequence[str]) -> int:
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:
-    """The errors in a group of errors, however deep."""
+    """The individual errors in an exception group, including nested groups."""
     if isinstance(error, BaseExceptionGroup):
         for inner in error.exceptions:
             yield from _leaves(inner)

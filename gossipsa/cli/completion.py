@@ -1,4 +1,4 @@
-"""`gossipsa completion`: what a shell needs to complete commands, options and files, made from the parser."""
+"""`gossipsa completion`: generates the bash and zsh completion scripts from the argument parser."""
 
 from __future__ import annotations
 
@@ -65,18 +65,18 @@ fi
 
 
 class _Offer(NamedTuple):
-    """What can follow a command, each with what `--help` says of it."""
+    """The words that can follow a command, each with its description from `--help`."""
 
     path: str
     below: dict[str, str]
     """Commands and fixed choices."""
     options: dict[str, str]
     files: list[str]
-    """Options that a file follows."""
+    """Options that take a file name."""
 
 
 def add_completion(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("shell", choices=("bash", "zsh"), help="for which shell")
+    parser.add_argument("shell", choices=("bash", "zsh"), help="the shell to print the script for")
     parser.set_defaults(command=_completion)
 
 
@@ -119,12 +119,12 @@ def _fill(script: str, offers: Sequence[_Offer], words: list[str]) -> str:
 
 
 def _described(words: Mapping[str, str]) -> str:
-    """As `_describe` reads them: a colon ends the word."""
+    """The words in the `word:description` form of zsh's `_describe`."""
     return " ".join(shlex.quote(f"{word}:{text}" if text else word) for word, text in words.items())
 
 
 def _walk(parser: argparse.ArgumentParser, path: str) -> Iterator[_Offer]:
-    """Of each command, however deep."""
+    """The offers of a command and of all its subcommands."""
     offer = _Offer(path, {}, {}, [])
     commands_below: dict[str, argparse.ArgumentParser] = {}
     for action in parser._actions:

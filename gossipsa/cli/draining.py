@@ -10,38 +10,41 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, ask, ask_summary
 from gossipsa.errors import GossipsaError
+from gossipsa.plain_text import plural
 from gossipsa.replication.obstacles import summarise
 from gossipsa.status import GatewayStatus
 
 POLL_S = 0.5
-"""Between two looks at how many clients a gateway that is being drained has left."""
+"""How often `drain --wait` asks for the number of remaining clients."""
 _POLLS_BEFORE = 4
 _TIMEOUT_S = 60.0
-"""Some twenty times what it takes to find out that clients do not follow."""
+"""About twenty times as long as the daemon needs to find that a client ignores the redirect."""
 _REMAINING_NAMED_MAX = 5
 
 
 class Progress(msgspec.Struct, frozen=True, kw_only=True):
-    """One line of `gossipsa drain --json`."""
+    """The progress of a drain."""
 
     gateway: str
+    """The gateway's name."""
     draining: bool
+    """True after `drain`, false after `undrain`."""
     clients: int
-    """That are still served here."""
+    """How many clients the gateway still serves."""
     moving: int
-    """Clients on their way to other gateways, or gone, and not quite gone here."""
+    """Clients whose planned move is queued, in progress, or being cleaned up."""
 
 
 def add_drain(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     _add_json(parser)
-    parser.add_argument("--wait", action="store_true", help="until no client is left")
+    parser.add_argument("--wait", action="store_true", help="wait until all clients have moved")
     parser.add_argument(
         "--timeout",
         type=float,
         default=_TIMEOUT_S,
         metavar="SECONDS",
-        help=f"wait no longer once no client has left for so long, default: {_TIMEOUT_S:g}",
+        help=f"with --wait, fail if no client has moved for this long (default: {_TIMEOUT_S:g})",
     )
     parser.set_defaults(command=_drain)
 
@@ -53,7 +56,9 @@ def add_undrain(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="one JSON object a line: see docs/commands.md")
+    parser.add_argument(
+        "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
+    )
 
 
 def _drain(options: argparse.Namespace) -> None:
@@ -63,7 +68,7 @@ def _drain(options: argparse.Namespace) -> None:
     elif options.json:
         _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=True)
     else:
-        print("clients move to other gateways now: `gossipsa drain --wait` waits for that")
+        print("Draining started. Run `gossipsa drain --wait` to wait until all clients have moved.")
 
 
 def _undrain(options: argparse.Namespace) -> None:
@@ -71,11 +76,11 @@ def _undrain(options: argparse.Namespace) -> None:
     if options.json:
         _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=False)
         return
-    print("this gateway keeps copies and takes clients over again")
+    print("This gateway is back in service: it can act as a standby and take over clients.")
 
 
 def _print_progress(status: GatewayStatus, *, draining: bool) -> None:
-    """`draining` is what was asked for: the daemon may come to it in a moment."""
+    """Print one JSON line. `draining` is the requested state, which the daemon may not have reached yet."""
     progress = Progress(
         gateway=status.name, draining=draining, clients=status.owned, moving=status.moving if draining else 0
     )
@@ -90,32 +95,35 @@ def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> Non
     while not is_empty:
         status = msgspec.convert(ask_summary(config), GatewayStatus)
         polls += 1
-        # At first the request may still wait for its turn in the daemon.
+        # During the first polls the request may still be queued in the daemon.
         if not status.draining and polls > _POLLS_BEFORE:
-            raise GossipsaError("the gateway is not being drained any more")
-        # Right after a start the daemon does not know yet who is here.
+            raise GossipsaError("the drain was cancelled, probably by `gossipsa undrain`")
+        # A daemon that has just started does not know all its clients yet.
         is_known = status.draining and status.settled
         if is_known and status.owned != shown:
             shown, shown_s = status.owned, time.monotonic()
             if as_json:
                 _print_progress(status, draining=True)
             else:
-                print(f"{shown} clients left", flush=True)
+                print(f"Draining {status.name}: {plural(status.owned, 'client')} remaining", flush=True)
         elif is_known and status.owned and time.monotonic() - shown_s >= timeout_s:
             status = msgspec.convert(ask(config, "status"), GatewayStatus)
             raise GossipsaError(_say_who_remains(status, timeout_s))
-        # Of those that went, SAs may still be here: an IKE daemon that is stopped would tell them goodbye.
+        # Moved clients may still have SAs here. Stopping charon now would send those clients a DELETE.
         is_empty = is_known and status.owned == status.moving == 0
         if not is_empty:
             time.sleep(POLL_S)
+    if not as_json:
+        print(f"{status.name} is drained. Run `gossipsa undrain` to put it back into service.")
 
 
 def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:
     remotes = [client.remote for client in status.clients if client.role == "owner"]
-    immovable = f". {summarise(status.immovable)}" if status.immovable else ""
+    immovable = f"\n{summarise(status.immovable)}" if status.immovable else ""
     more = ", ..." if len(remotes) > _REMAINING_NAMED_MAX else ""
     return (
-        f"no client has left for {timeout_s:g} s. Still here: {status.owned} "
-        f"({', '.join(remotes[:_REMAINING_NAMED_MAX])}{more}). They are served, and tried again until "
-        f"`gossipsa undrain`; if the IKE daemon is stopped, they have to connect anew{immovable}"
+        f"the drain is incomplete: no client has moved for {timeout_s:g} s. {status.name} still serves "
+        f"{plural(status.owned, 'client')} ({', '.join(remotes[:_REMAINING_NAMED_MAX])}{more}).\n"
+        "gossipsa keeps trying until you run `gossipsa undrain`. If you stop charon now, the remaining "
+        f"clients have to reconnect. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
     )

@@ -1,4 +1,4 @@
-"""What the gateways of the mesh report, from one question to the next."""
+"""Polls the mesh for events, and returns each event once."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from gossipsa.status import Happening
 
 
 class EventStream:
-    """Remembers what each gateway said last.
+    """Remembers the last event of each gateway.
 
     Args:
-        ask: asks a daemon for events, with `since` if anything is known.
+        ask: sends the `events` request to a daemon; gets `since` after the first call.
     """
 
     def __init__(self, ask: Callable[..., dict[str, Any]]) -> None:
         self._ask = ask
         self._known: dict[str, tuple[str, int]] = {}
-        """By gateway, its boot and the number of its last event."""
+        """By gateway: its instance ID and the number of its last event."""
 
     def more(self) -> tuple[list[tuple[float, Happening]], MeshAnswers]:
-        """What is new, with its time in Unix seconds, the oldest first; and who answered."""
+        """The new events with their Unix times, oldest first, and the gateways' raw answers."""
         since = {name: number for name, (_, number) in self._known.items()}
         answers = msgspec.convert(self._ask(**({"since": since} if since else {})), MeshAnswers)
         now = now_s()
@@ -35,12 +35,12 @@ class EventStream:
             try:
                 events: Events = checked_answer("events", answer, sender=name)
             except InvalidAnswerError:
-                # The running daemon is of a release that passes answers on unchecked.
+                # The running daemon is an older version that forwards answers unchecked.
                 answers = msgspec.structs.replace(answers, invalid=(*answers.invalid, name))
                 continue
             boot, _ = self._known.get(name, (events.boot, 0))
             if boot != events.boot:
-                # It began anew, and counts from the start: what it said since comes with the next question.
+                # The gateway has restarted and numbers its events from 1. The next poll fetches them.
                 self._known[name] = (events.boot, 0)
                 continue
             news += [(now - event.ago_s, event) for event in events.events]

@@ -1,4 +1,4 @@
-"""`gossipsa events`: what the gateways of the mesh report, in one stream."""
+"""`gossipsa events`: the events of all gateways, merged by time."""
 
 from __future__ import annotations
 
@@ -22,13 +22,23 @@ _SHOWN = 50
 
 def add_events(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
-    parser.add_argument("--json", action="store_true", help="one JSON object a line: see docs/commands.md")
-    parser.add_argument("--follow", "-f", action="store_true", help="go on until interrupted")
-    parser.add_argument("--here", action="store_true", help="only what this gateway reports")
     parser.add_argument(
-        "--last", type=int, default=_SHOWN, metavar="N", help=f"so many to begin with, default: {_SHOWN}"
+        "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
     )
-    parser.add_argument("--takeover", metavar="ID", help="only what belongs to this takeover")
+    parser.add_argument("--follow", "-f", action="store_true", help="keep printing new events until Ctrl-C")
+    parser.add_argument("--here", action="store_true", help="show only this gateway's events")
+    parser.add_argument(
+        "--last",
+        type=int,
+        default=_SHOWN,
+        metavar="N",
+        help=f"start with the last N events (default: {_SHOWN})",
+    )
+    parser.add_argument(
+        "--takeover",
+        metavar="ID",
+        help="show only the events of one takeover; ID is the value after `takeover=` in the output",
+    )
     parser.set_defaults(command=_events)
 
 
@@ -37,14 +47,22 @@ def _events(options: argparse.Namespace) -> None:
     shown, answers = stream.more()
     gaps = tuple(answers.gaps())
     _print_gaps(gaps)
-    _print(shown[-options.last :] if options.last > 0 else [], options)
+    wanted = _wanted(shown, options.takeover)
+    _print(wanted[-options.last :] if options.last > 0 else [], options)
+    if not (wanted or options.follow or options.json):
+        of = "" if options.takeover is None else f" of takeover '{plain(options.takeover)}'"
+        print(f"No recent events{of}.", file=sys.stderr)
     while options.follow:
         sys.stdout.flush()
         time.sleep(POLL_S)
         shown, answers = stream.more()
         before, gaps = gaps, tuple(answers.gaps())
         _print_gaps(line for line in gaps if line not in before)
-        _print(shown, options)
+        _print(_wanted(shown, options.takeover), options)
+
+
+def _wanted(events: Iterable[tuple[float, Happening]], takeover: str | None) -> list[tuple[float, Happening]]:
+    return [(unix_s, event) for unix_s, event in events if takeover in (None, event.takeover)]
 
 
 def _print_gaps(lines: Iterable[str]) -> None:
@@ -54,8 +72,7 @@ def _print_gaps(lines: Iterable[str]) -> None:
 
 def _print(events: Iterable[tuple[float, Happening]], options: argparse.Namespace) -> None:
     for unix_s, event in events:
-        if options.takeover is None or event.takeover == options.takeover:
-            print(_as_json(unix_s, event) if options.json else plain(" ".join(_as_text(unix_s, event))))
+        print(_as_json(unix_s, event) if options.json else plain(" ".join(_as_text(unix_s, event))))
 
 
 def _as_json(unix_s: float, event: Happening) -> str:
@@ -65,7 +82,7 @@ def _as_json(unix_s: float, event: Happening) -> str:
 
 
 def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
-    """The name of the event comes third, whatever else there is: for `grep` and `awk`."""
+    """The words of an event's line. Time, gateway and event name have fixed positions, for `awk`."""
     yield f"{local_time(unix_s)}.{int(unix_s % 1 * 1000):03}"
     yield f"{event.own}: {event.event}"
     if event.gateway:

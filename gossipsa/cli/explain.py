@@ -1,4 +1,4 @@
-"""`gossipsa explain`: where one client is, what happened to it, and what would."""
+"""`gossipsa explain`: one client's owner, standbys and history."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.text_table import table, warning
 from gossipsa.cli.times import local_time
 from gossipsa.errors import GossipsaError
-from gossipsa.plain_text import plain
+from gossipsa.plain_text import plain, plural
 
 
 class ClientUnknownError(GossipsaError):
-    """Nobody who was asked knows such a client."""
+    """None of the queried gateways knows the client."""
 
 
 def add_explain(parser: argparse.ArgumentParser) -> None:
@@ -30,13 +30,14 @@ def add_explain(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "client",
         metavar="NAME-OR-ADDRESS",
-        help="IKE identity (also its part before an `@` or a dot), virtual or public address, id, or SPI",
+        help="the client's IKE identity (or its part before an `@` or a dot), virtual IP, remote address, "
+        "client ID or SPI",
     )
     parser.set_defaults(command=_explain)
 
 
 def find(config: Path, text: str) -> tuple[tuple[FoundClient, ...], MeshAnswers]:
-    """The clients that a text means, and who was asked."""
+    """The clients that match a name or address, and the gateways' raw answers."""
     answers = msgspec.convert(ask(config, "explain", about=text), MeshAnswers)
     return put_together(answers), answers
 
@@ -57,20 +58,23 @@ def _explain(options: argparse.Namespace) -> None:
             print(line, file=sys.stderr)
     if not found:
         raise ClientUnknownError(
-            f"no gateway knows a client {plain(options.client)}, now or lately ({len(answers.answers)} "
-            "asked). `gossipsa clients TEXT` looks for parts of names"
+            f"no current or recent client matches '{plain(options.client)}' "
+            f"({plural(len(answers.answers), 'gateway')} answered). To search for a part of a name, run "
+            "`gossipsa clients TEXT` on each gateway"
         )
 
 
 def _describe(client: FoundClient) -> Iterator[str]:
     yield plain(headline(client))
-    yield from (f"  {label:<11} {plain(text)}" for label, text in particulars(client))
-    for remark in prospects(client):
-        yield warning(plain(remark.text)) if remark.is_warning else f"  {plain(remark.text)}"
+    yield from (f"  {label + ':':<15} {plain(text)}" for label, text in particulars(client))
+    for index, remark in enumerate(prospects(client)):
+        if not index:
+            yield ""
+        yield warning(plain(remark.text)) if remark.is_warning else plain(remark.text)
     if client.history:
-        yield "what happened"
-        rows_of_history = [
+        yield ""
+        rows = [
             (local_time(event.time), event.own, phrase(event.event, event.gateway), event.detail)
             for event in client.history
         ]
-        yield from (f"  {line}" for line in list(table(("", "", "", ""), rows_of_history))[1:])
+        yield from table(("TIME", "GATEWAY", "EVENT", "DETAIL"), rows)

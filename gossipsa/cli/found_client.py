@@ -1,4 +1,4 @@
-"""One client as the gateways of the mesh describe it, put together: its owner knows most."""
+"""Merges the gateways' answers about a client into one description. The owner's answer has priority."""
 
 from __future__ import annotations
 
@@ -12,47 +12,51 @@ _OWNER, _REPLICA = "owner", "replica"
 
 
 class PastEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that happened to a client."""
+    """An event in a client's history."""
 
     time: float
-    """Unix seconds, by the clock of the host on which the command ran."""
+    """When the event happened, in Unix seconds by the clock of the host that ran the command."""
     own: str
-    """The gateway that reported it."""
+    """The gateway that reported the event."""
     event: str
+    """The event's name."""
     gateway: str
+    """The other gateway that the event is about; may be empty."""
     detail: str
+    """More information for people. Its wording may change between versions."""
     takeover: str
+    """The ID of the takeover to which the event belongs; may be empty."""
 
 
 class FoundClient(msgspec.Struct, frozen=True, kw_only=True):
-    """One client. What nobody knows is empty, or None."""
+    """One client, combined from the answers of all gateways."""
 
     client: str
-    """Client id in hexadecimal."""
+    """The client ID, in hexadecimal."""
     names: tuple[str, ...]
-    """Its identity, its virtual addresses, the address that it comes from."""
+    """The client's identity, virtual IPs and outer address."""
     owner: str
-    """The gateway that serves it; empty if it is gone."""
+    """The gateway that serves the client; empty if the client has disconnected."""
     owner_answers: bool
-    """False if only copies tell who the owner is."""
+    """False if the owner did not answer, and is known only from copies."""
     since: float | None
-    """Unix seconds, since when that gateway has served it."""
+    """When the owner began to serve the client, in Unix seconds; None if unknown."""
     movable: bool | None
-    """Whether some gateway could take it over now."""
+    """Whether the client is protected, that is, would fail over now; None if unknown."""
     taker: str
-    """Who would, if the owner died now."""
+    """The standby that would take the client over; empty if there is none."""
     copies: tuple[CopyStatus, ...]
-    """As its owner knows them, in the order in which they take over."""
+    """The copies as the owner knows them, in the order in which their gateways would take over."""
     roles: dict[str, str]
-    """By gateway that knows it: owner, replica, or the state of a takeover under way."""
+    """By gateway, its `role` for this client: `owner`, `replica`, or the step of a takeover."""
     status: ClientStatus | None
-    """All else, by its owner or else by a copy."""
+    """The client's state, from its owner or else from a copy; None if it has disconnected."""
     history: tuple[PastEvent, ...]
-    """The oldest first."""
+    """The client's recent events on all gateways, oldest first."""
 
 
 def put_together(answers: MeshAnswers) -> tuple[FoundClient, ...]:
-    """One for each client that a gateway explained; those that are gone come last."""
+    """One entry for each client in the answers. Disconnected clients come last."""
     by_client: dict[str, list[ClientExplanation]] = {}
     for answer in answers.answers.values():
         for each in msgspec.convert(answer["clients"], tuple[ClientExplanation, ...]):
@@ -69,7 +73,7 @@ def _id_of(explanation: ClientExplanation) -> str:
 
 def _join(client: str, described: list[ClientExplanation]) -> FoundClient:
     known = [(each, each.status) for each in described if each.status is not None]
-    # Whoever has seen the highest epoch knows the owner; of those the owner itself knows most.
+    # The highest epoch names the current owner. Within an epoch, prefer the owner's own answer.
     best = max(
         known, key=lambda pair: (_epoch(pair[1]), pair[1].role == _OWNER, pair[1].sequence), default=None
     )

@@ -1,12 +1,12 @@
-"""`gossipsa genkey` and `gossipsa request`: a gateway's private key, and what the authority sees of it."""
+"""`gossipsa genkey` and `gossipsa request`: a gateway's private key, and its enrolment request."""
 
 from __future__ import annotations
 
 import argparse
 import os
-import sys
 from pathlib import Path
 
+from gossipsa.cli.advice import advise
 from gossipsa.config import private_key_file_of
 from gossipsa.key_files import read_gateway_keys, write_gateway_key
 from gossipsa.wire.codec import encode
@@ -17,15 +17,25 @@ from gossipsa.wire.text_form import TextKind, to_text
 
 def add_genkey(parser: argparse.ArgumentParser) -> None:
     where = parser.add_mutually_exclusive_group(required=True)
-    where.add_argument("--config", type=Path, metavar="FILE", help="make the key file that FILE names")
-    where.add_argument("--out", type=Path, metavar="KEY", help="make this file")
+    where.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="create the key at `gateway.private_key_file` of this configuration",
+    )
+    where.add_argument("--out", type=Path, metavar="KEY", help="create the key in this file")
     parser.set_defaults(command=_genkey)
 
 
 def add_request(parser: argparse.ArgumentParser) -> None:
     where = parser.add_mutually_exclusive_group(required=True)
-    where.add_argument("--config", type=Path, metavar="FILE", help="for the key file that FILE names")
-    where.add_argument("--key", type=Path, metavar="KEY", help="for this key file")
+    where.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="use the key at `gateway.private_key_file` of this configuration",
+    )
+    where.add_argument("--key", type=Path, metavar="KEY", help="use the key in this file")
     parser.set_defaults(command=_request)
 
 
@@ -34,10 +44,10 @@ def _genkey(options: argparse.Namespace) -> None:
     file = options.out or private_key_file_of(options.config)
     write_gateway_key(file, seed)
     _print_request(GatewayKeys.from_seed(seed))
-    print(
-        f"gossipsa: {file} is the private key, and stays here; the line above is for the authority: "
-        "gossipsa authority issue --request '...'",
-        file=sys.stderr,
+    advise(
+        f"created {file}, this gateway's private key; never copy it to another host",
+        "next, on the authority's machine, with the request printed above:",
+        "  gossipsa authority issue --name NAME --request 'gossipsa-request:...'",
     )
 
 

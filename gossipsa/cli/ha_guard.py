@@ -22,10 +22,10 @@ def add_ha_guard(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION")
     added = {}
     for name, action, text in (
-        ("status", _status, "Check the guard and the HA port. Exit with 1 unless both are in order."),
+        ("status", _status, "Check that no other local user can reach the HA link."),
         ("attach", _attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
         ("detach", _detach, "Remove the guard. Local users can then read keys that charon sends."),
-        ("hold", _hold, "Make the socket that systemd passes exclusive; for gossipsa-hold.service."),
+        ("hold", _hold, "Make the HA socket exclusive (used by gossipsa-hold.service)."),
         ("disable-charon", _disable, "Before uninstalling: disable the charon settings that `init` wrote."),
         ("restore-charon", _restore, "After reinstalling: undo `disable-charon`."),
     ):
@@ -76,6 +76,7 @@ def _hold(_: argparse.Namespace) -> None:
         raise GossipsaError("no HA socket was passed. Run `systemctl start gossipsa.socket` instead")
     with inherited:
         make_exclusive(inherited)
+    print("the HA socket is now exclusive: no other socket can share its port")
 
 
 def _disable(_: argparse.Namespace) -> None:
@@ -86,6 +87,8 @@ def _disable(_: argparse.Namespace) -> None:
             f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
             "next restarted"
         )
+    else:
+        print("charon has no settings file from `gossipsa init`, so there is nothing to disable")
     require_running_charon_guarded()
 
 
@@ -94,3 +97,5 @@ def _restore(_: argparse.Namespace) -> None:
 
     if file := restore_charon_settings():
         print(f"{file} was restored. charon reads it when it is next restarted")
+    else:
+        print("nothing was restored: there is no disabled settings file, or a new one has replaced it")

@@ -68,13 +68,13 @@ class _Labels(NamedTuple):
 def add_init(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of the command."""
     add_config(parser)
-    parser.add_argument("--name", help="this gateway's name, unique in the mesh; default: the host name")
+    parser.add_argument("--name", help="this gateway's name, unique in the mesh (default: the host name)")
     parser.add_argument("--site", help="this gateway's location; replicas at other sites are preferred")
     parser.add_argument("--zone", help="this gateway's failure domain, such as a rack")
     parser.add_argument(
         "--listen",
         metavar="ADDRESS[:PORT]",
-        help=f"the local address of the mesh port; default: an address of this host, and port {MESH_PORT}",
+        help=f"the local address of the mesh port (default: an address of this host, port {MESH_PORT})",
     )
     parser.add_argument(
         "--advertise",
@@ -95,7 +95,10 @@ def add_init(parser: argparse.ArgumentParser) -> None:
             option, metavar=metavar, action="append", default=[], help=f"{purpose}; repeatable"
         )
     parser.add_argument(
-        "--address-method", choices=KINDS, help="how a service address is moved; default: lan"
+        "--address-method",
+        choices=KINDS,
+        help="how a service address is moved: lan announces it with ARP or NDP, route adds a route "
+        "for a routing daemon to advertise, and command runs --address-command (default: lan)",
     )
     parser.add_argument(
         "--address-command",
@@ -103,7 +106,7 @@ def add_init(parser: argparse.ArgumentParser) -> None:
         help="the program that moves a service address, with arguments",
     )
     parser.add_argument(
-        "--vici", type=Path, metavar="SOCKET", help="charon's VICI socket, if it is not found"
+        "--vici", type=Path, metavar="SOCKET", help="the path of charon's VICI socket (default: detected)"
     )
     parser.add_argument("--dry-run", action="store_true", help="show the changes, and write nothing")
     parser.set_defaults(command=_init)

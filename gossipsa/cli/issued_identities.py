@@ -1,7 +1,7 @@
-"""Which identities an authority has issued: a file beside its trust list, one identity a line, all public.
+"""The record of issued identities: a public file beside the trust list, with one identity on each line.
 
-Without it nobody could say that a name to be revoked is misspelt, or who is left without an identity when an
-authority is retired. Releases before it kept none: what they issued is not listed.
+It lets `revoke` detect a misspelt name, and `rotate` name the gateways that would be left without a valid
+identity. Version 0.1.0 kept no such record, so the identities that it issued are missing.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class IssuedIdentities:
-    """What the file says.
+    """The content of the record.
 
     Attributes:
         is_complete: True if the mesh has no identities but these.
@@ -35,7 +35,7 @@ class IssuedIdentities:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Of all gateways, sorted."""
+        """The names of all recorded gateways, sorted."""
         return tuple(sorted({identity.name for identity in self.identities}))
 
 
@@ -45,7 +45,7 @@ def issued_file(trust_file: Path) -> Path:
 
 
 def begin_issued(trust_file: Path) -> None:
-    """A new mesh has no identities yet. Raises ConfigurationError."""
+    """Create the empty record of a new mesh. Raises ConfigurationError."""
     append_to_file(issued_file(trust_file), "")
 
 
@@ -57,7 +57,7 @@ def list_issued(trust_file: Path, identity: Identity) -> None:
 
 
 def issued_under(trust_file: Path, trust: TrustList) -> IssuedIdentities:
-    """Reads the file. What cannot be read is told of and left out: a stolen key has to be revoked anyway."""
+    """Reads the record. Damaged parts are skipped with a warning, so that they cannot block a revocation."""
     file = issued_file(trust_file)
     try:
         lines = saved_text(file.read_bytes()).splitlines()
@@ -74,7 +74,7 @@ def issued_under(trust_file: Path, trust: TrustList) -> IssuedIdentities:
             try:
                 identities.append(decode_identity(from_text(TextKind.IDENTITY, line)))
             except PeerError as error:
-                logger.warning("%s: line %d is left out: %s", file, number, error)
+                logger.warning("%s: line %d is ignored: %s", file, number, error)
                 is_complete = False
     # An earlier mesh may have had its files here.
     own = (one for one in identities if one.mesh == trust.mesh and trust.has_known(one.authority))

@@ -1,4 +1,4 @@
-"""`gossipsa authority issue`, `admit` and `renew`: identities for gateways."""
+"""`gossipsa authority issue`, `admit` and `renew`: sign gateways' mesh identities."""
 
 from __future__ import annotations
 
@@ -12,10 +12,18 @@ from gossipsa.cli.advice import advise, date
 from gossipsa.cli.issued_identities import issued_under, list_issued
 from gossipsa.cli.known_places import known_places, list_place
 from gossipsa.cli.passphrases import open_key
-from gossipsa.config_table import parse_endpoint
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
-from gossipsa.key_files import identity_text, read_identities, read_trust_list, take_text, write_file
+from gossipsa.key_files import (
+    identity_text,
+    pasted_or_saved,
+    read_identities,
+    read_trust_list,
+    take_text,
+    write_file,
+)
+from gossipsa.plain_text import plural
+from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.authority import issue
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import SEEDS_MAX, GatewayRequest, JoinToken, decode_gateway_request
@@ -31,59 +39,93 @@ _DAY_S = 86_400
 
 def add_issue(parser: argparse.ArgumentParser) -> None:
     """Adds the arguments of `issue`."""
-    parser.add_argument("--name", required=True, help="of the gateway, unique in the mesh")
-    parser.add_argument("--site", default="", help="where it is: copies go to other sites first")
-    parser.add_argument("--zone", default="", help="what fails together")
+    parser.add_argument("--name", required=True, help="the gateway's name, unique in the mesh")
+    parser.add_argument(
+        "--site", default="", help="the gateway's location; replicas at other sites are preferred"
+    )
+    parser.add_argument("--zone", default="", help="the gateway's failure domain, such as a rack")
     _add_days(parser)
     parser.add_argument(
-        "--request", required=True, nargs="+", metavar="TEXT", help="what `gossipsa genkey` printed"
+        "--request",
+        required=True,
+        nargs="+",
+        metavar="TEXT",
+        help="the output of `gossipsa genkey` or `gossipsa request`, or a file that contains it",
     )
     parser.add_argument(
-        "--out", type=Path, metavar="FILE", help="write the identity there instead of printing it"
+        "--out", type=Path, metavar="FILE", help="write the identity to FILE instead of standard output"
     )
 
 
 def add_admit(parser: argparse.ArgumentParser) -> None:
     """Adds the arguments of `admit`."""
-    parser.add_argument("request", nargs="+", metavar="REQUEST", help="what `gossipsa init` printed")
-    parser.add_argument("--name", help="of the gateway, unique in the mesh; default: as it asks to be called")
-    parser.add_argument("--site", help="where it is: copies go to other sites first; default: as it says")
-    parser.add_argument("--zone", help="what fails together; default: as it says")
+    parser.add_argument(
+        "request",
+        nargs="+",
+        metavar="REQUEST",
+        help="the output of `gossipsa init`, or a file that contains it",
+    )
+    parser.add_argument("--name", help="the gateway's name, unique in the mesh (default: from the request)")
+    parser.add_argument(
+        "--site",
+        help="the gateway's location; replicas at other sites are preferred (default: from the request)",
+    )
+    parser.add_argument(
+        "--zone", help="the gateway's failure domain, such as a rack (default: from the request)"
+    )
     _add_days(parser)
     parser.add_argument(
         "--seed",
         action="append",
-        type=_endpoint,
+        type=_seed,
         default=[],
-        metavar="ADDRESS:PORT",
-        help="where a gateway of the mesh is that was not admitted here",
+        metavar="HOST[:PORT]",
+        help="the address or DNS name of a gateway to use as a seed, besides those admitted here (default "
+        "port: 7946); repeatable",
     )
 
 
 def add_renew(parser: argparse.ArgumentParser) -> None:
     """Adds the arguments of `renew`."""
     _add_days(parser)
-    parser.add_argument("--name", nargs="+", default=[], help="only of these gateways")
+    parser.add_argument("--name", nargs="+", default=[], help="renew only these gateways (default: all)")
     parser.add_argument(
         "--identity",
         type=Path,
         nargs="+",
         default=[],
         metavar="FILE",
-        help="also of these identities, which are not listed here: the first release kept no list",
+        help="also renew the identities in these files; needed for those issued by version 0.1.0",
     )
-    parser.add_argument("--out", type=Path, metavar="FILE", help="write them there, default: TRUST.renewed")
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="the output file (default: trust.renewed, beside the trust list)",
+    )
 
 
 def _add_days(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--days", type=int, default=DAYS, help=f"how long it is valid, default: {DAYS}")
+    parser.add_argument(
+        "--days", type=int, default=DAYS, help=f"days until the identity expires (default: {DAYS})"
+    )
+
+
+def read_own_trust_list(file: Path) -> TrustList:
+    """The authority's trust list. The usual reason for a missing one is the wrong directory."""
+    if not os.path.lexists(file) and os.access(file.parent, os.X_OK):
+        raise ConfigurationError(
+            f"{file}: cannot be read: the file does not exist. Run this command in the authority's "
+            "directory, or name the trust list with --trust. `gossipsa authority init` creates a new mesh"
+        )
+    return read_trust_list(file)
 
 
 def issue_identity(options: argparse.Namespace) -> None:
     """`gossipsa authority issue`."""
     _check_days(options.days)
     request = _take_request(options.request, whence="--request")
-    trust = read_trust_list(options.trust)
+    trust = read_own_trust_list(options.trust)
     identity = _issue_one(options, trust, request, name=options.name, site=options.site, zone=options.zone)
     text = identity_text(encode(identity))
     if options.out is None:
@@ -92,20 +134,24 @@ def issue_identity(options: argparse.Namespace) -> None:
         write_file(options.out, text)
     _list(options.trust, identity, request.endpoint)
     advise(
-        f"identity {identity.serial.hex()} of {identity.name} ends {date(identity.not_after_s)}",
-        f"next: put it on the gateway, where gateway.identity_file says (/etc/gossipsa/identity), with "
-        f"{options.trust} as mesh.trust_file (/etc/gossipsa/trust), and start gossipsa there, or restart it",
+        f"issued identity {identity.serial.hex()} for {identity.name}; it expires on "
+        f"{date(identity.not_after_s)}",
+        f"next: copy {options.out or 'the identity printed above'} to /etc/gossipsa/identity on the gateway "
+        f"(`gateway.identity_file`), and {options.trust} to /etc/gossipsa/trust (`mesh.trust_file`)",
+        "then start or restart gossipsa on the gateway",
     )
 
 
 def admit_gateway(options: argparse.Namespace) -> None:
-    """`gossipsa authority admit`: issues an identity, and prints it with all else that the gateway needs."""
+    """`gossipsa authority admit`: prints a token with a new identity, the trust list and seeds."""
     _check_days(options.days)
     request = _take_request(options.request, whence="the request")
     name = request.name if options.name is None else options.name
     if not name:
-        raise ConfigurationError("the request says no name, as it is not of `gossipsa init`: --name NAME")
-    trust = read_trust_list(options.trust)
+        raise ConfigurationError(
+            "the request contains no gateway name, because it is not from `gossipsa init`. Add --name NAME"
+        )
+    trust = read_own_trust_list(options.trust)
     identity = _issue_one(
         options,
         trust,
@@ -114,25 +160,33 @@ def admit_gateway(options: argparse.Namespace) -> None:
         site=request.site if options.site is None else options.site,
         zone=request.zone if options.zone is None else options.zone,
     )
-    seeds = [*options.seed, *_seeds(options.trust, trust, but=identity)]
+    given = [each for each in options.seed if isinstance(each, Endpoint)]
+    seeds = [*given, *_seeds(options.trust, trust, but=identity)]
+    names = dict.fromkeys(str(each) for each in options.seed if isinstance(each, SeedName))
     token = JoinToken(
-        identity=encode(identity), trust_list=encode(trust), seeds=tuple(dict.fromkeys(seeds))[:SEEDS_MAX]
+        identity=encode(identity),
+        trust_list=encode(trust),
+        seeds=tuple(dict.fromkeys(seeds))[:SEEDS_MAX],
+        seed_names=tuple(names)[:SEEDS_MAX],
     )
     print(to_text(TextKind.TOKEN, encode(token)))
     _list(options.trust, identity, request.endpoint)
-    where = f", site {identity.site}" if identity.site else ""
-    where += f", zone {identity.zone}" if identity.zone else ""
+    labels = [
+        f"{label} {value}" for label, value in (("site", identity.site), ("zone", identity.zone)) if value
+    ]
+    where = f" ({', '.join(labels)})" if labels else ""
     advise(
-        f"{identity.name}{where} is admitted to mesh {trust.mesh} until {date(identity.not_after_s)}",
-        "next, on that gateway: gossipsa join 'gossipsa-token:...', with the line above. It is no secret: "
-        "only the gateway that asked can use it",
+        f"admitted {identity.name}{where} to mesh {trust.mesh}; its identity expires on "
+        f"{date(identity.not_after_s)}",
+        f"next, on {identity.name}, with the token printed above (it is not secret):",
+        "  gossipsa join 'gossipsa-token:...'",
     )
 
 
 def renew_identities(options: argparse.Namespace) -> None:
-    """`gossipsa authority renew`: the same gateways, keys and places; a later end."""
+    """`gossipsa authority renew`: new identities with the same names and keys, and a later expiry."""
     _check_days(options.days)
-    trust = read_trust_list(options.trust)
+    trust = read_own_trust_list(options.trust)
     given = [identity for file in options.identity for identity in read_identities(file)]
     issued = issued_under(options.trust, trust)
     latest: dict[str, Identity] = {}
@@ -141,19 +195,23 @@ def renew_identities(options: argparse.Namespace) -> None:
     unknown = sorted(set(options.name) - latest.keys())
     if unknown:
         raise ConfigurationError(
-            f"no identity is known for {', '.join(unknown)}: --identity FILE, with the one that it has"
+            f"no identity of {', '.join(unknown)} is recorded here. Check the name with `gossipsa authority "
+            "show`, or pass the gateway's current identity with --identity FILE"
         )
     wanted = [latest[name] for name in sorted(options.name or latest)]
-    taken_back = [each.name for each in wanted if trust.refusal(each, now_s=0) is Refusal.REVOKED]
-    wanted = [each for each in wanted if each.name not in taken_back]
+    revoked = [each.name for each in wanted if trust.refusal(each, now_s=0) is Refusal.REVOKED]
+    wanted = [each for each in wanted if each.name not in revoked]
     if not wanted:
-        raise ConfigurationError("there is no identity to renew: --identity FILE, with those of the gateways")
+        raise ConfigurationError(
+            "there is no identity to renew: none is recorded here, or all are revoked. Pass the gateways' "
+            "current identities with --identity FILE"
+        )
     key, now_s = open_key(options), int(time.time())
     renewed = [
         _sign(
             trust,
             key,
-            # What it has is signed: that is proof enough that the keys are its own.
+            # The old identity is signed, which already proves that the keys belong to this gateway.
             IdentityRequest(
                 signing_key=each.signing_key,
                 exchange_key=each.exchange_key,
@@ -162,7 +220,7 @@ def renew_identities(options: argparse.Namespace) -> None:
             name=each.name,
             site=each.site,
             zone=each.zone,
-            # Of two identities the one that was issued later counts.
+            # The later identity wins, so the new one must be strictly later.
             begin_s=max(now_s, each.not_before_s + 1),
             days=options.days,
         )
@@ -172,23 +230,24 @@ def renew_identities(options: argparse.Namespace) -> None:
     write_file(out, b"".join(identity_text(encode(each)) for each in renewed))
     for identity in renewed:
         _list(options.trust, identity, None)
-    print(f"{out}: {len(renewed)} identities until {date(renewed[0].not_after_s)}: {_names(renewed)}")
-    if taken_back:
-        advise(f"revoked, and not renewed: {', '.join(taken_back)}")
+    print(
+        f"Renewed {plural(len(renewed), 'identity')} until {date(renewed[0].not_after_s)}: {_names(renewed)}."
+    )
+    print(f"Wrote {out}.")
+    if revoked:
+        advise(f"not renewed, because revoked: {', '.join(revoked)}")
     if not issued.is_complete:
         advise(
-            "warning: identities that an earlier release issued are not listed here. `gossipsa status` shows "
-            "who else is in the mesh: renew those with --identity FILE"
+            "warning: the record of issued identities is incomplete (version 0.1.0 kept none). Compare with "
+            "`gossipsa members`, and renew any missing gateway with --identity FILE"
         )
-    advise(
-        f"next, on any one gateway: gossipsa renew {out.name}. It tells the others, and nobody is restarted"
-    )
+    advise(f"next: copy {out} to any one gateway, and run there: gossipsa renew {out.name}")
 
 
 def _issue_one(
     options: argparse.Namespace, trust: TrustList, request: GatewayRequest, *, name: str, site: str, zone: str
 ) -> Identity:
-    """Signs, and tells of a name that is easily taken for this one."""
+    """Sign an identity, and warn if its name is in use or easily confused with another."""
     key = open_key(options)
     identity = _sign(
         trust, key, request, name=name, site=site, zone=zone, begin_s=int(time.time()), days=options.days
@@ -196,12 +255,12 @@ def _issue_one(
     issued = issued_under(options.trust, trust)
     like = like_name(identity.name, issued.names)
     if like:
-        advise(f"warning: {like} has an identity too: that is another gateway")
+        advise(f"warning: a gateway named {like} already exists. {identity.name} will be a different gateway")
     others = [each for each in issued.identities if each.name == name and not each.has_keys_of(identity)]
     if any(trust.refusal(each, now_s=identity.not_before_s) is None for each in others):
         advise(
-            f"warning: {name} had an identity for another key, which is not heard any more once this one is "
-            f"shown. If {name} is another host, give this one another name"
+            f"warning: {name} already has an identity for another key. Once the new identity is in use, the "
+            "mesh ignores the old one. If this is a second host, admit it again with another --name"
         )
     return identity
 
@@ -231,16 +290,16 @@ def _sign(
 
 
 def _take_request(pieces: Sequence[str], *, whence: str) -> GatewayRequest:
-    """A text that was wrapped, and is not quoted, comes in pieces."""
-    return take_text(TextKind.REQUEST, " ".join(pieces), decode_gateway_request, whence=whence)
+    text, file = pasted_or_saved(pieces)
+    return take_text(TextKind.REQUEST, text, decode_gateway_request, whence=file or whence)
 
 
 def _seeds(trust_file: Path, trust: TrustList, *, but: Identity) -> Iterable[Endpoint]:
-    """Where gateways are that were admitted, and whose identities count."""
+    """The addresses of the other admitted gateways whose identities are valid."""
     now_s = but.not_before_s
     identities = issued_under(trust_file, trust).identities
-    counting = {each.name for each in identities if trust.refusal(each, now_s=now_s) is None}
-    return [place for name, place in known_places(trust_file) if name in counting and name != but.name]
+    valid = {each.name for each in identities if trust.refusal(each, now_s=now_s) is None}
+    return [place for name, place in known_places(trust_file) if name in valid and name != but.name]
 
 
 def _list(trust_file: Path, identity: Identity, place: Endpoint | None) -> None:
@@ -249,11 +308,11 @@ def _list(trust_file: Path, identity: Identity, place: Endpoint | None) -> None:
         if place is not None:
             list_place(trust_file, identity.name, place)
     except ConfigurationError as error:
-        advise(f"warning: {error}; `authority revoke` and `renew` will not know this identity")
+        advise(f"warning: {error}. This identity is not recorded, so `authority renew` will skip it")
 
 
 def like_name(name: str, names: Iterable[str]) -> str | None:
-    """A name that differs in letter case or blanks alone."""
+    """One of the names that differs from `name` only in letter case or spaces."""
     return next((one for one in names if one != name and _plain(one) == _plain(name)), None)
 
 
@@ -270,8 +329,8 @@ def _check_days(days: int) -> None:
         raise ConfigurationError(f"--days is {days}, but must be 1 to {DAYS_MAX}")
 
 
-def _endpoint(text: str) -> Endpoint:
+def _seed(text: str) -> Endpoint | SeedName:
     try:
-        return parse_endpoint(text)
+        return parse_seed(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None

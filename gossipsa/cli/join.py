@@ -34,14 +34,15 @@ from gossipsa.host_setup.vrrp_plan import retirement
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import (
     identity_text,
+    pasted_or_saved,
     read_gateway_keys,
     read_identity,
-    read_text,
     read_trust_list,
     take_text,
     trust_list_text,
     write_file,
 )
+from gossipsa.seeds import SeedName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import Invitation, decode_token
 from gossipsa.wire.keyring import Keyring
@@ -60,7 +61,7 @@ def add_join(parser: argparse.ArgumentParser) -> None:
         "token",
         nargs="+",
         metavar="TOKEN",
-        help="the output of `gossipsa authority admit`, or a file with it",
+        help="the output of `gossipsa authority admit`, or a file that contains it",
     )
     parser.add_argument(
         "--no-start", action="store_true", help="write the files, but do not start gossipsa or restart charon"
@@ -74,8 +75,12 @@ def _join(options: argparse.Namespace) -> None:
     _check(configuration, invitation)
     _write(configuration, invitation)
     own, trust = invitation.identity, invitation.trust
-    print(f"{own.name} of mesh {trust.mesh}, until {date(own.not_after_s)}")
-    advise(*(f"trusts {to_text(TextKind.AUTHORITY, authority)}" for authority in trust.authorities))
+    print(
+        f"Installed the identity of {own.name} in mesh {trust.mesh}. It expires on {date(own.not_after_s)}."
+    )
+    advise(
+        *(f"trusted authority: {to_text(TextKind.AUTHORITY, authority)}" for authority in trust.authorities)
+    )
     if options.no_start or not has_systemd(GOSSIPSA_UNITS[0]):
         advise(f"gossipsa was not started. Run it under a supervisor: gossipsa run --config {options.config}")
         _prepare_charon(configuration, may_restart=False)
@@ -88,11 +93,8 @@ def _join(options: argparse.Namespace) -> None:
 
 
 def _take_token(pieces: Sequence[str]) -> Invitation:
-    """Decode the token. A token that was wrapped and pasted without quotes arrives in pieces."""
-    text = " ".join(pieces)
-    if ":" not in text and Path(text).is_file():
-        text = read_text(Path(text))
-    return take_text(TextKind.TOKEN, text, decode_token, whence="the token")
+    text, file = pasted_or_saved(pieces)
+    return take_text(TextKind.TOKEN, text, decode_token, whence=file or "the token")
 
 
 def _check(configuration: Configuration, invitation: Invitation) -> None:
@@ -142,11 +144,11 @@ def _write(configuration: Configuration, invitation: Invitation) -> None:
     if present is None or present.version < invitation.trust.version:
         write_file(trust_file, trust_list_text(encode(invitation.trust)))
     write_file(configuration.identity_file, identity_text(encode(invitation.identity)))
-    if invitation.seeds and not configuration.gateway.seeds:
-        _fill_in_seeds(configuration.file, invitation.seeds)
+    if invitation.all_seeds and not (configuration.gateway.seeds or configuration.seed_names):
+        _fill_in_seeds(configuration.file, invitation.all_seeds)
 
 
-def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint]) -> None:
+def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint | SeedName]) -> None:
     """Set `[mesh] seeds`, and keep the rest of the file."""
     old = read_if_present(file) or ""
     try:
@@ -213,7 +215,7 @@ def _wait_for_charon(vici: Path) -> Survey:
 
 def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> None:
     """Wait until gossipsa has found another gateway. Raises GossipsaError after a timeout."""
-    seeds = [seed for seed in invitation.seeds if seed != own]
+    seeds = [seed for seed in invitation.all_seeds if seed != own]
     deadline_s = time.monotonic() + _WAIT_S
     alive: list[str] | None = None
     while not alive and time.monotonic() < deadline_s:
@@ -229,9 +231,9 @@ def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> Non
     if alive is None:
         raise GossipsaError("gossipsa was started, but does not answer. See `journalctl -u gossipsa`")
     if alive:
-        print(f"connected to other gateways: {', '.join(alive)}")
+        print(f"gossipsa is running, and connected to {', '.join(alive)}.")
     elif not seeds:
-        print("the first gateway of its mesh")
+        print("gossipsa is running. This is the first gateway of the mesh.")
     else:
         raise GossipsaError(
             f"no other gateway answered within {_WAIT_S:.0f} s. Check that UDP and TCP port {own.port} is "

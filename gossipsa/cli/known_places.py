@@ -1,7 +1,6 @@
-"""Where the gateways are that an authority admitted: a file beside its trust list, one gateway a line.
+"""The addresses of admitted gateways: a file beside the trust list, with one gateway on each line.
 
-Whoever is admitted later is told of some of them. Nothing depends on it: a gateway that moved is found by the
-others.
+A join token lists some of them as seeds. An outdated address is harmless as long as one seed answers.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ logger = logging.getLogger(__name__)
 
 
 def places_file(trust_file: Path) -> Path:
-    """Where the places of a mesh's gateways are listed."""
+    """The file that lists the addresses of a mesh's gateways."""
     return trust_file.with_name(f"{trust_file.name}.places")
 
 
@@ -28,7 +27,7 @@ def list_place(trust_file: Path, name: str, place: Endpoint) -> None:
 
 
 def known_places(trust_file: Path) -> list[tuple[str, Endpoint]]:
-    """Name and place of each gateway, those admitted last in front; what cannot be read is left out."""
+    """Each gateway's name and address, most recently admitted first. Damaged lines are skipped."""
     file = places_file(trust_file)
     places: dict[str, Endpoint] = {}
     try:
@@ -45,5 +44,5 @@ def known_places(trust_file: Path) -> list[tuple[str, Endpoint]]:
                 places.pop(name, None)
                 places[name] = parse_endpoint(place)
         except ValueError as error:
-            logger.warning("%s: line %d is left out: %s", file, number, error)
+            logger.warning("%s: line %d is ignored: %s", file, number, error)
     return list(reversed(places.items()))

@@ -11,8 +11,21 @@ import msgspec
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.status_view import milliseconds, state_of
-from gossipsa.cli.text_table import table
-from gossipsa.status import GatewayStatus
+from gossipsa.cli.text_table import print_table
+from gossipsa.daemon.version import actual_release
+from gossipsa.status import GatewayStatus, MemberStatus
+from gossipsa.wire.levels import OLDEST_LEVEL
+
+_OLDEST_VERSION = "0.1.0"
+"""The only version with the oldest protocol level. It does not report its version."""
+_REMARKS = {
+    "this one": "this gateway",
+    "older release": "older version",
+    "no datagrams to it": "UDP to it is blocked",
+    "no datagrams from it": "UDP from it is blocked",
+    "no stream": "TCP is blocked",
+}
+"""Wording for the table. The keys are values of `--json`, and must not change."""
 
 
 def add_members(parser: argparse.ArgumentParser) -> None:
@@ -29,21 +42,28 @@ def _members(options: argparse.Namespace) -> None:
     if options.json:
         print_json({"gateway": own.name, "mesh": own.identity.mesh, "members": members})
         return
-    keys = ("name", "state", "address", "round_trip_ms", "version", "clients", "site", "zone")
-    rows = []
-    for member in members:
-        cells = {**member, "round_trip_ms": milliseconds(member["round_trip_ms"])}
-        cells["state"] = ", ".join((member["state"], *member["remarks"]))
-        rows.append(["" if cells[key] is None else cells[key] for key in keys])
-    headings = ("name", "state", "address", "round trip", "version", "clients", "site", "zone")
-    for line in table(headings, rows, right="round trip,clients"):
-        print(line)
+    rows = [
+        (
+            member["name"],
+            member["address"],
+            member["state"],
+            member["version"],
+            member["clients"],
+            milliseconds(member["round_trip_ms"]),
+            member["site"],
+            member["zone"],
+            ", ".join(_REMARKS.get(remark, remark) for remark in member["remarks"]),
+        )
+        for member in members
+    ]
+    headings = ("NAME", "ADDRESS", "STATE", "VERSION", "CLIENTS", "RTT", "SITE", "ZONE", "NOTES")
+    print_table(headings, rows, right="CLIENTS,RTT")
     for line in answers.gaps():
         print(line, file=sys.stderr)
 
 
 def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
-    """Where it is reached is for the others to say."""
+    """The row of this gateway. A daemon before 0.3.0 does not report its address, but its peers do."""
     seen_at = (
         member["address"]
         for answer in answers.answers.values()
@@ -54,9 +74,9 @@ def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
         "name": own.name,
         "state": "alive",
         "remarks": ["this one", *(["draining"] if own.draining else [])],
-        "address": next(seen_at, None),
+        "address": own.address or next(seen_at, None),
         "round_trip_ms": None,
-        "version": own.version,
+        "version": actual_release(own.version),
         "clients": own.owned,
         "site": own.identity.site,
         "zone": own.identity.zone,
@@ -64,9 +84,10 @@ def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
     }
 
 
-def _line(member: Any, answers: MeshAnswers) -> dict[str, Any]:
+def _line(member: MemberStatus, answers: MeshAnswers) -> dict[str, Any]:
     said = answers.answers.get(member.name)
     other = msgspec.convert(said, GatewayStatus) if said is not None else None
+    unreported = _OLDEST_VERSION if member.level == OLDEST_LEVEL else None
     state, *remarks = state_of(member)
     return {
         "name": member.name,
@@ -74,7 +95,7 @@ def _line(member: Any, answers: MeshAnswers) -> dict[str, Any]:
         "remarks": remarks,
         "address": member.address,
         "round_trip_ms": member.round_trip_ms if member.round_trip_ms is not None else member.estimate_ms,
-        "version": other.version if other is not None else None,
+        "version": actual_release(other.version) if other is not None else unreported,
         "clients": other.owned if other is not None else None,
         "site": member.site,
         "zone": member.zone,

@@ -24,7 +24,7 @@ def _metrics(options: argparse.Namespace) -> None:
 
 
 def _read(text: str) -> list[dict[str, Any]]:
-    """The same as what Prometheus makes of the text."""
+    """The samples in a metrics text, as Prometheus would parse them."""
     from prometheus_client.parser import text_string_to_metric_families  # noqa: PLC0415
 
     return [
@@ -33,7 +33,7 @@ def _read(text: str) -> list[dict[str, Any]]:
             "kind": family.type,
             "help": family.documentation,
             "labels": sample.labels,
-            # JSON has no other numbers.
+            # JSON cannot represent infinity or NaN.
             "value": sample.value if math.isfinite(sample.value) else None,
         }
         for family in text_string_to_metric_families(text)

@@ -1,4 +1,4 @@
-"""The authority's private key, as commands make and open it: with a passphrase, unless told otherwise."""
+"""Creates and opens the authority's private key, with a passphrase from the terminal or a file."""
 
 from __future__ import annotations
 
@@ -24,17 +24,25 @@ def add_passphrase(parser: argparse.ArgumentParser, prefix: str, whose: str) -> 
     """Adds the options that say where a passphrase comes from."""
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
-        f"--{prefix}passphrase-file", type=Path, metavar="FILE", help=f"first line: the passphrase {whose}"
+        f"--{prefix}passphrase-file",
+        type=Path,
+        metavar="FILE",
+        help=f"read the passphrase {whose} from the first line of FILE",
     )
     source.add_argument(
-        f"--no-{prefix}passphrase", action="store_true", help=f"leave the file {whose} unsealed"
+        f"--no-{prefix}passphrase",
+        action="store_true",
+        help=f"when creating the file {whose}, do not encrypt it",
     )
 
 
 def make_key(file: Path, seed: bytes, passphrase_file: Path | None, *, no_passphrase: bool) -> None:
-    """Makes the file of a new key. Raises ConfigurationError."""
+    """Creates the file of a new authority key. Raises ConfigurationError."""
     if file.exists():
-        raise ConfigurationError(f"{file}: is there already; a key is never overwritten")
+        raise ConfigurationError(
+            f"{file}: already exists, and a key is never overwritten. Use another path, or move "
+            "that file away"
+        )
     passphrase = None
     if not no_passphrase:
         passphrase = _read_passphrase(passphrase_file, file, is_new=True)[0]
@@ -43,6 +51,11 @@ def make_key(file: Path, seed: bytes, passphrase_file: Path | None, *, no_passph
 
 def open_key(options: argparse.Namespace) -> SigningKey:
     """Reads the key that `--key` names. Raises ConfigurationError."""
+    if not os.path.lexists(options.key):
+        raise ConfigurationError(
+            f"{options.key}: cannot be read: the file does not exist. Run this command where the authority's "
+            "key is kept, or name the key with --key"
+        )
     if not is_sealed(options.key):
         return read_authority_key(options.key, passphrase=None)
     *others, last = _read_passphrase(options.passphrase_file, options.key, is_new=False)
@@ -53,7 +66,7 @@ def open_key(options: argparse.Namespace) -> SigningKey:
 
 
 def _read_passphrase(file: Path | None, key: Path, *, is_new: bool) -> tuple[bytes, ...]:
-    """The passphrase; of a file with a byte-order mark also as earlier releases read it, mark and all."""
+    """The passphrases to try. Version 0.1.0 took a file's byte-order mark as part of the passphrase."""
     if file is not None:
         try:
             with file.open("rb") as opened:
@@ -65,12 +78,18 @@ def _read_passphrase(file: Path | None, key: Path, *, is_new: bool) -> tuple[byt
             passphrases = (saved_text(data).partition("\n")[0].rstrip("\r\n").encode(), *passphrases)
     elif not sys.stdin.isatty():
         raise ConfigurationError(
-            "no terminal to ask for the passphrase: --passphrase-file, or --no-passphrase"
+            f"there is no terminal to ask for the passphrase of {key}. Use --passphrase-file FILE"
+            + (", or --no-passphrase to store the key unencrypted" if is_new else "")
         )
     else:
-        passphrases = (getpass.getpass(f"passphrase of {key}: ").encode(),)
-        if is_new and getpass.getpass("the same again: ").encode() != passphrases[0]:
-            raise ConfigurationError("the two passphrases differ")
+        passphrases = (
+            getpass.getpass(f"{'New passphrase' if is_new else 'Passphrase'} for {key}: ").encode(),
+        )
+        if is_new and getpass.getpass("Repeat the passphrase: ").encode() != passphrases[0]:
+            raise ConfigurationError("the two passphrases differ. Nothing was written")
     if not passphrases[0]:
-        raise ConfigurationError("an empty passphrase is none: --no-passphrase says so")
+        raise ConfigurationError(
+            "the passphrase is empty"
+            + (". To store the key unencrypted, use --no-passphrase" if is_new else "")
+        )
     return passphrases

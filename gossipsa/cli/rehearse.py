@@ -1,4 +1,4 @@
-"""`gossipsa rehearse`: what would become of a gateway's clients if it died now."""
+"""`gossipsa rehearse`: predicts what would happen to a gateway's clients if it failed now."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import argparse
 import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
-from gossipsa.cli.text_table import table, warning
-from gossipsa.plain_text import plain
+from gossipsa.cli.text_table import print_table, warning
+from gossipsa.plain_text import plain, plural
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.status import Rehearsal
 
@@ -18,11 +18,17 @@ _NO_COPY = "no-copy"
 def add_rehearse(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     add_json(parser)
-    parser.add_argument("gateway", nargs="?", metavar="GATEWAY", help="default: this one")
+    parser.add_argument(
+        "gateway",
+        nargs="?",
+        metavar="GATEWAY",
+        help="the gateway whose failure is predicted (default: this gateway)",
+    )
     parser.add_argument(
         "--for-real",
         metavar="CLIENT",
-        help="move this client of this gateway to its taker, and back: a name or address as for `explain`",
+        help="really move one client of this gateway to its standby and back; CLIENT is a name or address, "
+        "as for `explain`",
     )
     parser.set_defaults(command=_rehearse)
 
@@ -43,30 +49,37 @@ def _rehearse(options: argparse.Namespace) -> None:
     rehearsal = msgspec.convert(answer, Rehearsal)
     name = plain(rehearsal.gateway)
     if rehearsal.by != rehearsal.gateway and not rehearsal.clients:
-        print(warning(f"{name} does not answer, and {rehearsal.by} has no copies of clients of it"))
+        print(warning(f"{name} does not answer, and {rehearsal.by} is not a replica for any of its clients"))
         return
     if rehearsal.obstacle:
         print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
-    carried, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
-    print(f"if {name} died now: {carried} of its {rehearsal.clients} clients would be carried, {left} not")
+    moved, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
+    if rehearsal.clients:
+        print(
+            f"If {name} failed now, {moved} of its {plural(rehearsal.clients, 'client')} would fail over"
+            + (f" and {left} would have to reconnect." if left else ".")
+        )
+    elif not rehearsal.obstacle:
+        print(f"{name} has no clients, so there is nothing to fail over.")
     if rehearsal.by != rehearsal.gateway:
         print(
             warning(
-                f"{name} does not answer: {rehearsal.by} says so by the copies it has, which may not be all"
+                f"{name} does not answer, so only clients that have a replica on {rehearsal.by} are counted"
             )
         )
     if rehearsal.carried:
+        print()
         by_count = sorted(rehearsal.carried.items(), key=lambda item: (-item[1], item[0]))
-        for line in table(("carried to", "clients"), by_count, right="clients"):
-            print(line)
+        print_table(("NEW OWNER", "CLIENTS"), by_count, right="CLIENTS")
     if rehearsal.left:
+        print()
         rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
-        for line in table(("not carried", "because"), rows, right="not carried"):
-            print(line)
+        print_table(("UNPROTECTED", "REASON"), rows, right="UNPROTECTED")
+        print(f"\nRun `gossipsa clients --cannot-be-moved` on {name} to list the unprotected clients.")
 
 
 def why_left(reason: str) -> str:
-    """A reason in words."""
+    """The explanation of a reason in `Rehearsal.left`."""
     if reason == _NO_COPY:
-        return "no living gateway has a copy that can be used, or not yet"
+        return "no-copy: no live gateway has a usable copy of their state yet"
     return f"{reason}: clients {Obstacle.of(reason).summary}"

@@ -1,4 +1,4 @@
-"""`gossipsa restart`."""
+"""`gossipsa restart`: replaces the running daemon with a new process."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from gossipsa.cli.asking import add_config, admin_socket, ask_summary
+from gossipsa.daemon.version import actual_release
 from gossipsa.errors import GossipsaError
 
 _WITHIN_S = 90.0
@@ -19,20 +20,20 @@ def add_restart(parser: argparse.ArgumentParser) -> None:
         "--program",
         type=Path,
         metavar="FILE",
-        help="the `gossipsa` of another release, which goes on in place of the one installed here",
+        help="start this `gossipsa` executable instead of the installed one, for example another version",
     )
     parser.set_defaults(command=_restart)
 
 
 def _restart(options: argparse.Namespace) -> None:
-    """The daemon that does as it is told ends without an answer."""
+    """On success the old daemon exits without answering, so a closed connection is the good case."""
     from gossipsa.daemon.admin_client import (  # noqa: PLC0415
         DaemonRefusedError,
         DaemonUnreachableError,
         ask_daemon,
     )
 
-    before = ask_summary(options.config).get("version", "an older release")
+    before = _version(options.config)
     request = {"op": "restart"}
     if options.program is not None:
         request["program"] = str(options.program.absolute())
@@ -41,21 +42,30 @@ def _restart(options: argparse.Namespace) -> None:
     except DaemonRefusedError as error:
         if "no such op" in str(error):
             raise GossipsaError(
-                f"the running daemon is {before}, and cannot hand over: restart its service"
+                f"the running daemon (version {before}) cannot restart in place. Run `systemctl "
+                "restart gossipsa`"
             ) from None
         raise
     except DaemonUnreachableError:
-        print(f"gossipsa {_version_of_next(options.config)} goes on in the place of {before}")
+        after = _version_of_next(options.config)
+        change = "" if after == before else f" (was {before})"
+        print(f"The daemon has restarted, and runs version {after}{change}.")
+
+
+def _version(config: Path) -> str:
+    """The running daemon's version. Only 0.1.0 reports none."""
+    reported = ask_summary(config).get("version")
+    return actual_release(reported) if reported else "0.1.0"
 
 
 def _version_of_next(config: Path) -> str:
-    """Of the daemon that answers from now on. Raises GossipsaError if none does."""
+    """Wait for the new daemon, and return its version. Raises GossipsaError after a timeout."""
     from gossipsa.daemon.admin_client import DaemonUnreachableError  # noqa: PLC0415
 
     end_s = time.monotonic() + _WITHIN_S
     while True:
         try:
-            return str(ask_summary(config).get("version", "of an older release"))
+            return _version(config)
         except DaemonUnreachableError:
             if time.monotonic() > end_s:
                 raise

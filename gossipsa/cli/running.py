@@ -1,4 +1,4 @@
-"""`gossipsa run`."""
+"""`gossipsa run`: the daemon in the foreground."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import os
 import sys
 
 from gossipsa.cli.asking import add_config
-from gossipsa.cli.light_imports import import_trio
 
 
 def add_run(parser: argparse.ArgumentParser) -> None:
@@ -18,19 +17,18 @@ def add_run(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--replace",
         action="store_true",
-        help="end the running daemon as soon as all is loaded, and take its place; under systemd use "
-        "`gossipsa restart`",
+        help="stop the running daemon once this one has loaded, and replace it; under systemd, use "
+        "`gossipsa restart` instead",
     )
     parser.set_defaults(command=_run)
 
 
 def _run(options: argparse.Namespace) -> None:
-    # The parser of the command line.
+    # Free the argument parser.
     gc.collect()
-    # What is imported stays: its little garbage is found while it is young, and the rest not looked at again.
+    # Imported objects live for ever, so collect only the youngest generation while importing.
     thresholds = gc.get_threshold()
     gc.set_threshold(10_000, 1_000_000)
-    import_trio()
     from gossipsa.config import load_configuration  # noqa: PLC0415
     from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
 
@@ -40,14 +38,14 @@ def _run(options: argparse.Namespace) -> None:
     gc.set_threshold(*thresholds)
     _give_back_free_memory()
     run_daemon(configuration, replaces=options.replace)
-    # Whoever is next waits for our end. Freeing the state of very many clients would take seconds.
+    # A successor may be waiting for this process to exit. Freeing many clients' state would take seconds.
     sys.stdout.flush()
     os._exit(0)
 
 
 def _give_back_free_memory() -> None:
-    """What importing has left, where the C library can do that: once memory is locked, it stays."""
-    # Listings of directories, and the source of what `attrs` has generated.
+    """Return memory that the imports have freed to the kernel, before the daemon locks its pages."""
+    # These caches hold directory listings, and the source code that `attrs` generated.
     sys.path_importer_cache.clear()
     linecache.clearcache()
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)

@@ -1,6 +1,6 @@
-"""Tables as plain lines: a row is one line, however narrow the terminal, and whoever reads it by a pipe.
+"""Tables as plain text: one line for each row, whatever the terminal's width, and the same in a pipe.
 
-What others named, such as clients and connections, stays text: see `plain_text.py`.
+Control characters in cells, such as in clients' identities, are escaped: see `plain_text.py`.
 """
 
 from __future__ import annotations
@@ -31,18 +31,25 @@ def table(headings: Sequence[str], rows: Iterable[Sequence[object]], *, right: s
         ).rstrip()
 
 
+def print_table(headings: Sequence[str], rows: Iterable[Sequence[object]], *, right: str = "") -> None:
+    """Print a table. A dash fills each cell that is None or empty, so that no column seems to be missing."""
+    filled = [["-" if cell in (None, "") else cell for cell in row] for row in rows]
+    for line in table(headings, filled, right=right):
+        print(line)
+
+
 def heading(text: str) -> str:
-    """A line that begins a part, after an empty one."""
+    """A section heading, preceded by an empty line."""
     return f"\n{_styled(text, _BOLD)}"
 
 
 def warning(text: str) -> str:
-    """A line that nobody should miss. The word is there for those who see no colours."""
+    """A warning line. The prefix marks it where colours are off."""
     return _styled(f"warning: {text}", _YELLOW)
 
 
 def alarm(text: str) -> str:
-    """A line that somebody has to do something about, now."""
+    """A line about a problem that needs the operator's action now."""
     return _styled(f"PROBLEM: {text}", _RED)
 
 

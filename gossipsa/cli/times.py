@@ -1,4 +1,4 @@
-"""Moments and durations as people read them."""
+"""Formats times and durations for people."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import time
 
 
 def now_s() -> float:
-    """Unix seconds, to say when something was that happened so long ago."""
+    """The current Unix time. Daemons report ages, which commands turn into times with it."""
     return time.time()
 
 
 def local_time(unix_s: float) -> str:
-    """As the operator's clock on the wall shows it."""
+    """Date and time in the local time zone."""
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(unix_s))
 
 
 def duration(seconds: float) -> str:
-    """In its two greatest units."""
+    """A duration in its two largest units, such as "3 h 20 min"."""
     minutes, rest_s = divmod(int(seconds), 60)
     hours, minutes = divmod(minutes, 60)
     days, hours = divmod(hours, 24)

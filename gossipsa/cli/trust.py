@@ -1,4 +1,4 @@
-"""`gossipsa trust`."""
+"""`gossipsa trust`: gives a new trust list to the running daemon, which distributes it."""
 
 from __future__ import annotations
 
@@ -17,10 +17,18 @@ from gossipsa.wire.codec import encode
 def add_trust(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     add_json(parser)
-    parser.add_argument("file", type=Path, metavar="FILE", help="as `gossipsa authority` wrote it")
-    parser.add_argument("--dry-run", action="store_true", help="only say what it would change")
     parser.add_argument(
-        "--force", action="store_true", help="also if it expels gateways whose authority was retired"
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="a copy of the authority's trust list, by default named `trust`",
+    )
+    parser.add_argument("--dry-run", action="store_true", help="show the effect, and install nothing")
+    parser.add_argument(
+        "--force",
+        action="store_true",
+        help="install the list even if it expels gateways that were not revoked: those with an identity from "
+        "a retired authority, or with a refused version",
     )
     parser.set_defaults(command=_trust)
 

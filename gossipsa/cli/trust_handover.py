@@ -1,7 +1,7 @@
-"""`gossipsa trust`: hands a list to the running daemon, unless the mesh would lose members by oversight.
+"""Installs a trust list, unless it would expel gateways by accident.
 
-Whom the list revokes is meant to go. A gateway whose authority was retired before it had a new identity is
-not: with the last of them a mesh would dissolve.
+Expelling a revoked gateway is intended. Expelling one whose authority was retired before its identity was
+renewed is not, and could dissolve the whole mesh.
 """
 
 from __future__ import annotations
@@ -11,11 +11,12 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from gossipsa.errors import GossipsaError
+from gossipsa.plain_text import plural
 from gossipsa.wire.trust import Refusal, TrustList
 
 
 class KnownIdentity(msgspec.Struct, frozen=True, kw_only=True):
-    """What a daemon's status tells of an identity; one that does not tell it leaves `authority` empty."""
+    """A mesh identity as the daemon's status reports it. Version 0.1.0 leaves `authority` empty."""
 
     authority: str = ""
     """Public key in hexadecimal."""
@@ -24,22 +25,22 @@ class KnownIdentity(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OwnIdentity(KnownIdentity, frozen=True, kw_only=True):
-    """That of the daemon itself."""
+    """The daemon's own mesh identity."""
 
     trust_version: int
 
 
 class KnownMember(KnownIdentity, frozen=True, kw_only=True):
-    """That of another gateway."""
+    """Another gateway, with its mesh identity."""
 
     name: str
     state: str
     level: int = 0
-    """What its release can read; 0 if that is not known."""
+    """The gateway's protocol level; 0 if it is unknown."""
 
 
 class KnownMesh(msgspec.Struct, frozen=True, kw_only=True):
-    """The part of a daemon's status that counts here."""
+    """The fields of the daemon's status that `gossipsa trust` uses."""
 
     name: str
     identity: OwnIdentity
@@ -47,54 +48,62 @@ class KnownMesh(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Handover(msgspec.Struct, frozen=True, kw_only=True):
-    """What handing a list over does, or would do: `gossipsa trust --json`."""
+    """The effect of installing a trust list."""
 
     gateway: str
-    """That got it."""
+    """The gateway that was given the list."""
     version: int
-    """Of the list."""
+    """The version of the list."""
     before: int
-    """That the gateway went by."""
+    """The version that the gateway used before."""
     taken: bool
-    """False if it has that version already, or refuses an older one."""
+    """False if the gateway already has this version or a newer one."""
     expelled: tuple[str, ...] = ()
-    """Gateways of the mesh whose identities count by the former list, and not by this one."""
+    """The members whose identities were valid under the old list and are not under this one."""
     expelled_known: bool = True
-    """False if the gateway is of an older release, which does not tell whom the list would expel."""
+    """False if the gateway's version is too old to report `expelled`."""
     dry_run: bool = False
+    """True if nothing was changed, because of `--dry-run`."""
 
     def lines(self) -> list[str]:
-        """The same for people."""
+        """The result as sentences."""
         me, version, before = self.gateway, self.version, self.before
         if version == before:
-            return [f"{me} has version {before} already"]
+            return [f"{me} already has trust list version {before}. Nothing was changed."]
         if not self.taken:
-            return [f"{me} has version {before}, and would refuse version {version}"]
-        lines = [f"version {version} takes the place of {before} on {me}, and spreads from there"]
+            return [
+                f"{me} has trust list version {before}, which is newer than version {version}. "
+                "Nothing was changed."
+            ]
+        if self.dry_run:
+            lines = [f"Dry run: trust list version {version} would replace version {before} on all gateways."]
+        else:
+            lines = [f"Installed trust list version {version} (was {before}) on {me}, which passes it on."]
         if self.expelled_known:
-            lines.append(f"it expels {', '.join(self.expelled) or 'nobody who is in the mesh now'}")
+            verb = "would expel" if self.dry_run else "expels"
+            lines.append(f"It {verb} {', '.join(self.expelled) or 'no current member'}.")
         if me in self.expelled:
-            lines.append(f"{me} is this gateway: it needs a new identity, and a restart with it")
-        return [f"dry run: {line}" for line in lines] if self.dry_run else lines
+            lines.append(f"{me} is this gateway. To rejoin the mesh, it needs a new identity and a restart.")
+        return lines
 
 
 class ExpulsionError(GossipsaError):
-    """The list would expel gateways that nobody revoked. It was not handed over."""
+    """The list would expel gateways that were not revoked, so it was not installed."""
 
 
 def hand_over(
     trust: TrustList, status: KnownMesh, hand: Callable[[], object], *, dry_run: bool, force: bool
 ) -> Handover:
-    """Hands a list over, and returns what that does.
+    """Install a trust list, and return the effect.
 
     Args:
-        status: of the daemon that gets it. Of members that an older one describes nothing can be foreseen.
-        hand: does it. Raises GossipsaError.
-        dry_run: only say it.
-        force: also if gateways are expelled that nobody revoked.
+        status: of the daemon that gets the list. With an older daemon, expulsions cannot be predicted.
+        hand: sends the list to the daemon. Raises GossipsaError.
+        dry_run: compute the effect without calling `hand`.
+        force: install the list even if it expels gateways that were not revoked.
 
     Raises:
-        ExpulsionError: see there.
+        ExpulsionError: the list would expel such gateways.
     """
     known = status.identity.trust_version
     refused = dict(_refused(trust, status))
@@ -102,9 +111,10 @@ def hand_over(
     if trust.version > known and retired and not force:
         count = 1 + sum(member.state != "left" for member in status.members)
         raise ExpulsionError(
-            f"version {trust.version} would expel {len(retired)} of {count} gateways: {', '.join(retired)}. "
-            "Their identities are of an authority that it does not trust. First `gossipsa authority renew` "
-            "with the key of one that it does, and `gossipsa renew` on one gateway. To expel them: --force"
+            f"trust list version {trust.version} was not installed: it would expel {len(retired)} of "
+            f"{plural(count, 'gateway')} ({', '.join(retired)}), whose identities are from an authority that "
+            "it does not trust. First run `gossipsa authority renew` with the new authority's key, and "
+            "`gossipsa renew` on one gateway. To install the list anyway, use --force"
         )
     older = [
         member.name
@@ -113,8 +123,9 @@ def hand_over(
     ]
     if trust.version > known and older and not force:
         raise ExpulsionError(
-            f"version {trust.version} ends the upgrade, and these gateways are not upgraded: "
-            f"{', '.join(older)}. Upgrade them first. To cut them off: --force"
+            f"trust list version {trust.version} was not installed: it refuses gossipsa 0.1.0, "
+            f"which still runs on {', '.join(older)}. Upgrade there first. To install the list anyway, "
+            "use --force"
         )
     if not dry_run:
         hand()
@@ -131,7 +142,7 @@ def hand_over(
 
 
 def _refused(trust: TrustList, status: KnownMesh) -> Iterator[tuple[str, Refusal]]:
-    """The gateways whose identities count now, and not by that list."""
+    """The current members whose identities the list makes invalid."""
     own = status.identity
     identities = [(status.name, own.authority, own.serial, own.issued_s)]
     identities += [
@@ -140,7 +151,7 @@ def _refused(trust: TrustList, status: KnownMesh) -> Iterator[tuple[str, Refusal
         if member.state != "left"
     ]
     for name, authority, serial, issued_s in identities:
-        # An older daemon does not tell them.
+        # An older daemon does not report identities.
         if not authority:
             continue
         if trust.takes_back(name, bytes.fromhex(serial), issued_s):

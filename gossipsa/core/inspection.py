@@ -323,6 +323,9 @@ class Inspection:
                     serial=identity.serial.hex() if identity else "",
                     issued_s=identity.not_before_s if identity else 0,
                     ends_s=identity.not_after_s if identity else 0,
+                    stranded=len(self._store.clients_of(member.name))
+                    if member.state is MemberState.LEFT
+                    else 0,
                 )
             )
         return tuple(members)

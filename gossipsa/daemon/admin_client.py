@@ -1,8 +1,10 @@
-"""Asks a running daemon over its admin socket. Blocking: for the command line."""
+"""A blocking client of the daemon's admin socket, for the command line."""
 
 from __future__ import annotations
 
+import errno
 import socket
+import stat
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +15,35 @@ from gossipsa.errors import GossipsaError
 ANSWER_BYTES_MAX = 256 << 20
 TIMEOUT_S = 10.0
 _CHUNK_BYTES = 1 << 16
+_DEFAULT_SOCKET = Path("/run/gossipsa/admin.sock")
+"""Repeats `config.py`, because importing that module would load most of the daemon."""
+_START = "Start it with `systemctl start gossipsa`; if it stops again, see `journalctl -u gossipsa`"
+_CHECK_PATH = "Check --config, and `admin.socket` in that file"
 
 
 class DaemonUnreachableError(GossipsaError):
-    """No daemon answers on the socket."""
+    """No answer came from the admin socket. Subclasses tell the known causes apart.
+
+    Attributes:
+        cause: what failed.
+        remedy: what the operator should do; may be empty.
+    """
+
+    def __init__(self, cause: str = "", remedy: str = "") -> None:
+        super().__init__(f"{cause}. {remedy}" if remedy else cause)
+        self.cause, self.remedy = cause, remedy
+
+
+class DaemonNotRunningError(DaemonUnreachableError):
+    """The admin socket does not exist, or no process listens on it."""
+
+
+class DaemonPermissionError(DaemonUnreachableError):
+    """This user may not connect to the admin socket. The daemon may well be running."""
+
+
+class WrongSocketError(DaemonUnreachableError):
+    """The configured path is not the daemon's admin socket."""
 
 
 class DaemonRefusedError(GossipsaError):
@@ -27,7 +54,7 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
     """Sends one request and returns the answer.
 
     Raises:
-        DaemonUnreachableError: nobody there, no right to connect, or no answer in time.
+        DaemonUnreachableError: not running, permission denied, a wrong path, or no answer in time.
         DaemonRefusedError: with the daemon's reason.
     """
     try:
@@ -37,16 +64,67 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
             stream.sendall(msgspec.json.encode(request) + b"\n")
             line = _read_line(stream)
     except OSError as error:
-        reason = error.strerror or str(error) or "no answer"
-        raise DaemonUnreachableError(f"no gossipsa answers on {path}: {reason}") from None
+        raise _diagnose(path, error, within_s) from None
+    if not line:
+        raise DaemonUnreachableError(
+            f"the daemon closed {path} without answering", "It may be stopping: see `journalctl -u gossipsa`"
+        )
     return decode_answer(line)
 
 
+def _diagnose(path: Path, error: OSError, within_s: float) -> DaemonUnreachableError:
+    """The error that tells the operator why the request failed, and what to do."""
+    is_socket = _is_socket(path)
+    reason = error.strerror or str(error)
+    # Python refuses a path that is too long for a socket address with an error that has no number.
+    is_unusable = error.errno in (errno.ENOTDIR, errno.ELOOP, errno.EPROTOTYPE) or "too long" in reason
+    if is_socket is False or is_unusable:
+        detail = reason if is_unusable else "not a socket"
+        return WrongSocketError(f"wrong admin socket path {path}: {detail}", _CHECK_PATH)
+    if isinstance(error, PermissionError):
+        return DaemonPermissionError(
+            f"permission denied for the admin socket {path}", "Run the command with sudo"
+        )
+    if isinstance(error, FileNotFoundError):
+        return _diagnose_missing(path)
+    if isinstance(error, ConnectionRefusedError):
+        return DaemonNotRunningError(f"the daemon is not running: nothing listens on {path}", _START)
+    if isinstance(error, TimeoutError | BlockingIOError):
+        return DaemonUnreachableError(
+            f"the daemon is running, but did not answer on {path} within {within_s:g} s",
+            "It may be overloaded or suspended: see `journalctl -u gossipsa`",
+        )
+    return DaemonUnreachableError(f"the request on {path} failed: {reason}", "See `journalctl -u gossipsa`")
+
+
+def _diagnose_missing(path: Path) -> DaemonUnreachableError:
+    cause = f"the daemon is not running: its admin socket {path} does not exist"
+    if path == _DEFAULT_SOCKET:
+        return DaemonNotRunningError(cause, _START)
+    if _is_socket(_DEFAULT_SOCKET):
+        return WrongSocketError(
+            f"the admin socket {path} does not exist, but the default one, {_DEFAULT_SOCKET}, does",
+            f"{_CHECK_PATH}. If this is a second daemon's configuration, that daemon is not running",
+        )
+    return DaemonNotRunningError(
+        cause,
+        "Start it. If it is running, it uses another socket: check --config, and `admin.socket` in that file",
+    )
+
+
+def _is_socket(path: Path) -> bool | None:
+    """Whether the file is a socket; None if it is missing or cannot be examined."""
+    try:
+        return stat.S_ISSOCK(path.stat().st_mode)
+    except OSError:
+        return None
+
+
 def decode_answer(line: bytes) -> dict[str, Any]:
-    """Reads one line of a daemon.
+    """Decodes one line of the daemon's answer.
 
     Raises:
-        DaemonUnreachableError: no daemon says such a thing.
+        DaemonUnreachableError: the line is not an answer of gossipsa.
         DaemonRefusedError: with the daemon's reason.
     """
     try:
@@ -54,7 +132,9 @@ def decode_answer(line: bytes) -> dict[str, Any]:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         answer = None
     if not isinstance(answer, dict):
-        raise DaemonUnreachableError("what answers on the admin socket is no gossipsa")
+        raise DaemonUnreachableError(
+            "the reply on the admin socket is not from gossipsa, or is incomplete", _CHECK_PATH
+        )
     if "error" in answer:
         raise DaemonRefusedError(answer["error"] if isinstance(answer["error"], str) else "no reason given")
     return answer

@@ -1,13 +1,13 @@
-"""Identities, requests, trust lists and keys as operators see them: text that says what it is.
+"""The text form of identities, requests, trust lists and keys: a prefix that names the kind, then base64.
 
-Releases write format 1, which has no number and is one line. It is read as people pass it on: saved by any
-editor, wrapped by a mail program.
+All versions write format 1, which is one line and has no format number. Reading tolerates what editors and
+mail programs do to a text: other encodings, other line ends, and wrapping.
 
-A later format has its number in the word, `gossipsa-identity-2:`. What the first release writes without a
-word stays without one, so that a gateway can go back to it with its files: the file `format` tells of the
-lists in the state directory, and a private key is read with its word or without. Whoever adds a format writes
-the one before it until the operator has ended the upgrade (`gossipsa authority end-upgrade`).
-`tests/vectors/format_1` has to open for ever.
+A later format puts its number in the prefix, as in `gossipsa-identity-2:`. Files that version 0.1.0 writes
+without a prefix stay without one, so that a gateway can be downgraded: the file `format` gives the format of
+the state directory, and a private key is read with or without its prefix. Code that adds a format must keep
+writing the previous one until the operator has run `gossipsa authority end-upgrade`.
+`tests/vectors/format_1` must always stay readable.
 """
 
 from __future__ import annotations
@@ -21,57 +21,63 @@ from enum import Enum
 from gossipsa.errors import PeerError
 
 FORMAT = 1
-"""The latest that is read."""
+"""The newest format that this version reads."""
 
 _WORD = re.compile(r"\s*(gossipsa-[a-z-]*[a-z])(?:-(\d{1,9}))?\s*:", re.IGNORECASE)
 _FOREIGN = re.compile(r"[^A-Za-z0-9+/=\s]")
 _PAST_END = re.compile(r"=\s*[^=\s]")
 _INVISIBLE = dict.fromkeys(map(ord, "\ufeff\u200b\u2060\u00ad"))
-"""Byte-order marks, and where a mail program or a browser would break the line."""
+"""Byte-order marks, and the invisible line-break hints that mail programs and browsers insert."""
 
 
 class TextFormError(PeerError):
-    """A text that is not what was asked for."""
+    """A text is of another kind than expected, or is damaged."""
 
 
 class LaterFormatError(TextFormError):
-    """A text that only a later release reads."""
+    """A text in a format that only a newer version reads."""
 
 
 class TextKind(Enum):
-    """What a text holds: the word before the colon."""
+    """The kind of a text. The value is its prefix, before the colon."""
 
     REQUEST = "gossipsa-request"
     IDENTITY = "gossipsa-identity"
     TRUST_LIST = "gossipsa-trust"
     TOKEN = "gossipsa-token"
-    """All that a gateway needs to join."""
+    """A join token: a mesh identity, the trust list and seeds."""
     AUTHORITY = "gossipsa-authority"
     """An authority's public key."""
     AUTHORITY_KEY = "gossipsa-authority-key"
     """An authority's private key, as its file holds it."""
     GATEWAY_KEY = "gossipsa-key"
-    """A gateway's private key. Files of format 1 may lack the word."""
+    """A gateway's private key. Files of format 1 may lack the prefix."""
     STATE = "gossipsa-state"
-    """The directory in which a gateway keeps what it learns."""
+    """The file `format` in a gateway's state directory."""
 
 
 _BEGINNINGS = {
     kind: re.compile(r"\s*" + r"\s*".join(kind.value) + r"\s*:", re.IGNORECASE) for kind in TextKind
 }
-"""A mail program breaks lines at hyphens too."""
+"""The prefixes, allowing whitespace inside them: mail programs also wrap lines at hyphens."""
 
 
 def to_text(kind: TextKind, data: bytes) -> str:
-    """One line, without its end."""
+    """The text form of the data: one line, without a newline."""
     return f"{kind.value}:{base64.b64encode(data).decode()}"
 
 
+def kind_of(text: str) -> TextKind | None:
+    """The kind that a text's prefix names, or None."""
+    text = _one_kind_of_lines(text)
+    return next((kind for kind, prefix in _BEGINNINGS.items() if prefix.match(text)), None)
+
+
 def from_text(kind: TextKind, text: str) -> bytes:
-    """Reads what `to_text` wrote. Blanks, ends of lines and the letter case of the word do not matter.
+    """Reads what `to_text` wrote. Whitespace and the letter case of the prefix are ignored.
 
     Raises:
-        TextFormError: of another kind or a later format, or not whole. Names the line, never the content.
+        TextFormError: another kind, a later format, or damage. Names the line, never the content.
     """
     text = _one_kind_of_lines(text)
     refuse_later_format(text)
@@ -81,20 +87,20 @@ def from_text(kind: TextKind, text: str) -> bytes:
         found = f", not with {other[1].lower()}:" if other else ""
         inside = text.lower().find(f"{kind.value}:")
         if inside > 0:
-            found = f", which stands in line {_line(text, inside)}: remove what is before it"
+            found = f", which is in line {_line(text, inside)}: remove the text before it"
         raise TextFormError(f"must begin with {kind.value}:{found}" if text.strip() else "is empty")
     return _from_base64(text, begins.end())
 
 
 def split_texts(kind: TextKind, text: str) -> list[str]:
-    """Cuts a text apart where another of its kind begins. What is before the first one stays with it."""
+    """Splits concatenated texts of one kind. Anything before the first prefix stays in the first part."""
     text = _one_kind_of_lines(text)
     starts = [match.start() for match in _BEGINNINGS[kind].finditer(text)][1:]
     return [text[start:end] for start, end in zip([0, *starts], [*starts, None], strict=True)]
 
 
 def from_bare_text(text: str) -> bytes:
-    """Reads a gateway's private key, with its word or without.
+    """Reads a gateway's private key, with or without its prefix.
 
     Raises:
         TextFormError: as `from_text`.
@@ -106,24 +112,24 @@ def from_bare_text(text: str) -> bytes:
         return _from_base64(text, begins.end())
     other = _WORD.match(text)
     if other:
-        raise TextFormError(f"has a text that begins with {other[1].lower()}:, which belongs elsewhere")
+        raise TextFormError(f"begins with {other[1].lower()}:, so it is not a gateway's private key")
     if not text.strip():
         raise TextFormError("is empty")
     return _from_base64(text, 0)
 
 
 def refuse_later_format(text: str) -> None:
-    """For every reader of what is stored. Raises LaterFormatError."""
+    """Raises LaterFormatError if the prefix names a newer format. Call this before reading a stored text."""
     word = _WORD.match(text)
     if word and word[2] and int(word[2]) > FORMAT:
         raise LaterFormatError(
-            f"is {word[1].lower()} of format {word[2]}, but this release of gossipsa reads format {FORMAT}: "
-            f"install the release that wrote it, or put a copy of format {FORMAT} in its place"
+            f"is {word[1].lower()} of format {word[2]}, but this version of gossipsa reads format {FORMAT}: "
+            f"install the version that wrote it, or restore a copy in format {FORMAT}"
         )
 
 
 def saved_text(data: bytes) -> str:
-    """The text of a file, by whatever editor or shell it was saved."""
+    """Decodes a file's content as UTF-8, or as UTF-16 if it has that byte-order mark."""
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
 
@@ -138,15 +144,15 @@ def _from_base64(text: str, start: int) -> bytes:
         begin = text.rfind("\n", 0, foreign.start()) + 1
         line, column = _line(text, begin), foreign.start() - begin + 1
         if begin >= start and _WORD.match(text, begin):
-            raise TextFormError(f"line {line}: another text begins, where there is to be one")
-        raise TextFormError(f"line {line}, character {column}: does not belong there")
+            raise TextFormError(f"line {line}: a second text begins, but only one is expected")
+        raise TextFormError(f"line {line}, character {column}: invalid character")
     past_end = _PAST_END.search(text, start)
     if past_end:
-        raise TextFormError(f"line {_line(text, past_end.end() - 1)}: goes on after its end")
+        raise TextFormError(f"line {_line(text, past_end.end() - 1)}: unexpected text after the end")
     try:
         return base64.b64decode("".join(text[start:].split()), validate=True)
     except (binascii.Error, ValueError):
-        raise TextFormError(f"line {_line(text, len(text.rstrip()))}: ends too early") from None
+        raise TextFormError(f"line {_line(text, len(text.rstrip()))}: the text is truncated") from None
 
 
 def _line(text: str, index: int) -> int:

@@ -1,0 +1,150 @@
+"""The argument parser of all commands: help with examples, and suggestions for mistyped words."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NoReturn
+
+from gossipsa.cli.help_texts import HELP, SYNONYMS
+from gossipsa.plain_text import plain
+
+EXIT_USAGE = 2
+_COLUMNS, _COLUMNS_MAX = 80, 110
+_EXAMPLES = "examples:"
+_SIMILARITY_MIN = 0.7
+
+# Every command builds a parser, and few print help or an error: import what those need only then.
+# ruff: noqa: PLC0415
+
+
+class CommandParser(argparse.ArgumentParser):
+    """A parser that takes its details and examples from `HELP`, by the name of its command.
+
+    Attributes:
+        groups: names of subcommands by heading. If set, the help lists the subcommands in these groups.
+    """
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**{**settings, "allow_abbrev": False, "formatter_class": _Formatter})
+        self.groups: Mapping[str, Sequence[str]] = {}
+        self._typed: Sequence[str] = ()
+        if (texts := HELP.get(self.prog.partition(" ")[2])) is not None:
+            self.description = f"{self.description or ''}\n\n{texts.details}".strip()
+            examples = "\n\n".join(f"  # {comment}\n  {line}" for comment, line in texts.examples)
+            self.epilog = f"{_EXAMPLES}\n{examples}"
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Parse the arguments. Unknown ones are refused here, to show this command's usage."""
+        self._typed = sys.argv[1:] if args is None else list(args)
+        if not self._typed and self._subcommands():
+            self.print_help(sys.stderr)
+            self.exit(EXIT_USAGE)
+        options, unknown = super().parse_known_args(args, namespace)
+        if unknown:
+            self.error(f"unexpected argument '{unknown[0]}'")
+        return options, unknown
+
+    def error(self, message: str) -> NoReturn:
+        """Print a usage error and exit. A mistyped option is reported instead of its consequences."""
+        message = next(self._unknown_options(), message)
+        self.print_usage(sys.stderr)
+        hint = f"Run `{self.prog} --help` for {'all commands' if self._subcommands() else 'examples'}."
+        self.exit(EXIT_USAGE, f"{self.prog}: error: {plain(message)}\n{hint}\n")
+
+    def format_help(self) -> str:
+        """The help text, with the subcommands in their groups if there are groups."""
+        if not self.groups:
+            return super().format_help()
+        formatter = self._get_formatter()
+        formatter.add_usage(self.usage, self._actions, [])
+        formatter.add_text(self.description)
+        summaries = {each.dest: each for action in self._subcommands() for each in action._choices_actions}
+        sections = {title: [summaries[name] for name in names] for title, names in self.groups.items()}
+        sections["Options"] = [action for action in self._actions if action.option_strings]
+        for title, actions in sections.items():
+            formatter.start_section(title)
+            formatter.add_arguments(actions)
+            formatter.end_section()
+        formatter.add_text((self.epilog or "").replace(_EXAMPLES, _EXAMPLES.capitalize(), 1))
+        return formatter.format_help()
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        if action.choices is None or value in action.choices:
+            return
+        choices = [str(choice) for choice in action.choices]
+        if isinstance(action, argparse._SubParsersAction):
+            raise argparse.ArgumentError(None, f"unknown command '{value}'.{self._suggest(value, choices)}")
+        similar = _most_similar(value, choices)
+        hint = f"Did you mean `{similar}`?" if similar else f"Choose from: {', '.join(choices)}."
+        raise argparse.ArgumentError(action, f"invalid choice '{value}'. {hint}")
+
+    def _suggest(self, typed: str, commands: Sequence[str]) -> str:
+        meant = {command: command for command in commands}
+        if self.groups:
+            # `gossipsa admit` means `gossipsa authority admit`.
+            meant = {path.rpartition(" ")[2]: path for path in HELP if " " in path} | dict(SYNONYMS) | meant
+        similar = _most_similar(typed, meant)
+        return f" Did you mean `{self.prog} {meant[similar]}`?" if similar else ""
+
+    def _unknown_options(self) -> Iterator[str]:
+        """A message for each option that was typed and that this command does not have."""
+        known = self._option_string_actions
+        for word in self._typed:
+            if word == "--" or (self._subcommands() and not word.startswith("-")):
+                return
+            option = word.partition("=")[0]
+            if not option.startswith("-") or not option.lstrip("-")[:1].isalpha() or option in known:
+                continue
+            names = {name.lstrip("-"): name for name in known if name.startswith("--")}
+            if similar := _most_similar(option.lstrip("-"), names):
+                yield f"unknown option '{option}'. Did you mean `{names[similar]}`?"
+            elif self._subcommands():
+                yield f"unknown option '{option}'. Options follow the command: {self.prog} COMMAND {option}"
+            else:
+                yield f"unknown option '{option}'"
+
+    def _subcommands(self) -> list[argparse._SubParsersAction[Any]]:
+        return [action for action in self._actions if isinstance(action, argparse._SubParsersAction)]
+
+
+class _Formatter(argparse.HelpFormatter):
+    """Keeps paragraphs and examples, and never breaks a line inside an option or a path."""
+
+    def __init__(self, prog: str) -> None:
+        super().__init__(prog, width=min(_columns(), _COLUMNS_MAX) - 2)
+
+    def _fill_text(self, text: str, width: int, indent: str) -> str:
+        if text.lower().startswith(_EXAMPLES):
+            return text
+        paragraphs = (self._split_lines(paragraph, width) for paragraph in text.split("\n\n"))
+        return "\n\n".join("\n".join(indent + line for line in lines) for lines in paragraphs)
+
+    def _split_lines(self, text: str, width: int) -> list[str]:
+        import textwrap
+
+        return textwrap.wrap(" ".join(text.split()), width, break_on_hyphens=False, break_long_words=False)
+
+
+def _most_similar(typed: str, words: Iterable[str]) -> str | None:
+    """The word that was probably meant: the only one that starts with the typed text, or the closest."""
+    import difflib
+
+    typed, known = typed.lower(), list(words)
+    longer = [word for word in known if word.startswith(typed)]
+    if len(longer) == 1:
+        return longer[0]
+    return next(iter(difflib.get_close_matches(typed, known, n=1, cutoff=_SIMILARITY_MIN)), None)
+
+
+def _columns() -> int:
+    """The terminal's width. argparse would ask `shutil`, which imports three compression libraries."""
+    given = os.environ.get("COLUMNS", "")
+    if given.isdecimal() and int(given):
+        return int(given)
+    try:
+        return os.get_terminal_size().columns or _COLUMNS
+    except OSError:
+        return _COLUMNS
