@@ -40,6 +40,8 @@ from gossipsa.wire.keyring import Keyring
 
 _OWNER_ROLE, _REPLICA_ROLE = "owner", "replica"
 _DESCRIBED_MAX = 1_024
+_REHEARSED_ON_DEMAND_MAX = 256
+"""With at most this many clients, a rehearsal takes a few milliseconds and each status gets a new one."""
 _FOUND_BY_OWNER = tuple(
     obstacle.value
     for obstacle in (
@@ -191,6 +193,8 @@ class Inspection:
 
     def status(self, *, counts: Mapping[str, int], with_clients: bool, now_ns: int) -> GatewayStatus:
         """The whole status, or all but the list of clients. `counts` are those of the reports."""
+        if self._rehearsal is not None and len(self._replicator) <= _REHEARSED_ON_DEMAND_MAX:
+            *_, self._rehearsal = self.rehearse(self.name)
         lack = self._replicator.lack
         return GatewayStatus(
             name=self._me.gateway,

@@ -97,6 +97,18 @@ def test_a_copy_that_could_not_be_checked_does_not_protect_until_it_is(pair):
     assert pair.verdict() == ""
 
 
+def test_the_status_does_not_repeat_an_outdated_rehearsal(pair):
+    pair.answers = False
+    pair.connect()
+    assert pair.verdict() == "not-checked"
+    pair.answers = True
+    pair.wait(31)
+
+    status = pair.cores.cores[OWNER].status(now_ns=pair.cores.now_ns)
+
+    assert (status.immovable, status.rehearsal.carried) == ({}, {STANDBY: 1})
+
+
 def test_a_standby_without_its_ike_daemon_does_not_protect(pair):
     pair.connect()
     pair.give(STANDBY, inputs.IkeDaemonStopped())

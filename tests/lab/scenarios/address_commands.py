@@ -93,7 +93,7 @@ def address_at_boot(results: Path) -> dict[str, Any]:
         lab.connect_clients()
         connected = sorted(lab.client_statuses())
 
-        lab.start_gateway("a")
+        lab.nodes["a"].start()
         wait_until(lambda: lab.nodes["a"].clients_with_copies(2) == 1, timeout_s=_TIMEOUT_S, what="copies")
         lab.power_cut("a")
         topology.remove_address(gateway, _ADDRESS)
