@@ -66,7 +66,7 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, order=False, gc=Fal
 
 
 class Holder(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """One boot of one gateway: what a lane is granted to, and what acknowledges a record."""
+    """One instance of one gateway. Lanes are granted to instances, and instances acknowledge records."""
 
     gateway: SentName
     boot: SentBoot
@@ -76,7 +76,7 @@ class Holder(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False)
 
 
 class Epoch(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """An ownership of a client: the higher one stays. Ties of the counter are settled by the boot."""
+    """Identifies one period of ownership. The higher counter wins, and the instance ID breaks ties."""
 
     counter: Annotated[int, Meta(ge=0, le=EPOCH_COUNTER_MAX)]
     boot: SentBoot

@@ -28,10 +28,17 @@ _ADDRESS: Any = IpAddress
 _IN_THE_CLEAR = (Introduction, Identity, IdentityRequest, TrustList, SentGreeting)
 _HEAD = """# Messages between gateways
 
-Written by `python -m tests.protocol_tables` out of the declarations; [protocol](protocol.md) says what is
-around them. Every value is a MessagePack array of its fields in this order. A message has its number in
-front of them, as the first element. A value after `=` is what a field means that is missing at the end.
-Fields and messages marked "level 2" are said to no gateway of level 1.
+This page lists every message of the [mesh protocol](protocol.md) with its number and fields. It is generated
+from the message structs by `python -m tests.protocol_tables`; edit their docstrings, not this page.
+
+- Every structure is a MessagePack array of its fields, in the order shown. A message has its number as an
+  additional first element.
+- A value after `=` is the default, which applies if the array ends before that field.
+- Fields and messages marked "level 2" are never sent to a gateway of protocol level 1.
+- A field named `boot` is an instance ID. The [architecture](architecture.md#terms) explains the other terms.
+- `Identity` and `Verdict` each name two types. The mesh identity is under "Handshakes, introductions and
+  files", and the IKE identity under "Structures". `ClaimAnswer` uses the enumeration `Verdict`, and
+  `TellVerdicts` the structure.
 """
 
 
@@ -40,22 +47,22 @@ def page() -> str:
     messages = sorted(get_args(MeshMessage), key=_number)
     parts = sorted(get_args(Message), key=_number)
     named = {*messages, *parts}
-    # What is part of another value, and of no kind that has a heading of its own.
+    # Types that occur only inside other types.
     values = set().union(*(kinds_in(kind) for kind in (*messages, GatewayMetadata, *_IN_THE_CLEAR))) - named
     structs = {kind for kind in values if issubclass(kind, msgspec.Struct)} - set(_IN_THE_CLEAR)
     enums = {kind for kind in values if issubclass(kind, Enum)}
     sections = (
         ("Messages", messages),
-        ("Messages within gossip (elements of `SwimPacket.messages`)", parts),
-        ("In handshakes, introductions and files", _IN_THE_CLEAR),
-        ("Values", sorted(structs, key=lambda kind: kind.__name__)),
+        ("Membership messages (elements of `SwimPacket.messages`)", parts),
+        ("Handshakes, introductions and files", _IN_THE_CLEAR),
+        ("Structures", sorted(structs, key=lambda kind: kind.__name__)),
     )
     lines = [_HEAD]
     for title, kinds in sections:
         lines.append(f"## {title}\n")
         for kind in kinds:
             lines += _describe(kind)
-    lines.append("## Numbers with names\n")
+    lines.append("## Enumerations\n")
     for enum in sorted(enums, key=lambda kind: kind.__name__):
         members = ", ".join(f"{member.value} {member.name}{_since(member)}" for member in enum)
         lines.append(f"- {enum.__name__}: {members}")
@@ -67,7 +74,7 @@ def _number(kind: Any) -> int:
 
 
 def _since(thing: Any) -> str:
-    """The level at which a message, or a member of an enum, came."""
+    """The protocol level that introduced a message or an enum member."""
     level = getattr(thing, "new_at", 1) if isinstance(thing, Enum) else thing.__dict__.get("NEW_AT", 1)
     return f" (level {level})" if level > 1 else ""
 
@@ -83,18 +90,18 @@ def _describe(kind: type[msgspec.Struct]) -> Iterator[str]:
         yield "No fields.\n"
         return
     remarks, known = _remarks(kind), kind.__dict__.get("FIELDS_AT", {}).get(1, len(fields))
-    yield "| field | form | |"
+    yield "| Field | Type | Description |"
     yield "|---|---|---|"
     for index, field in enumerate(fields):
-        level = "level 2. " if index >= known else ""
+        level = "Level 2. " if index >= known else ""
         form = _form(field.type) + ("" if field.required else f" = {_written(field.default)}")
-        yield f"| {field.name} | {form} | {level}{remarks.get(field.name, '')} |"
+        yield f"| `{field.name}` | {form} | {level}{remarks.get(field.name, '')} |"
     yield ""
 
 
 @cache
 def _remarks(kind: type) -> dict[str, str]:
-    """The texts below the fields of a class."""
+    """The docstrings of a class's fields."""
     try:
         (body,) = ast.parse(textwrap.dedent(source.getsource(kind))).body
     except (OSError, TypeError):
@@ -118,7 +125,7 @@ def _form(info: Any) -> str:
             inspect.VarTupleType(item_type=item, max_length=most)
             | inspect.ListType(item_type=item, max_length=most)
         ):
-            return f"array of {_form(item)}" + (f", at most {most}" if most is not None else "")
+            return f"array of {_form(item)}" + (f", at most {most} elements" if most is not None else "")
         case inspect.TupleType(item_types=items):
             return f"array ({', '.join(map(_form, items))})"
         case inspect.BytesType(min_length=least, max_length=most):
@@ -127,7 +134,7 @@ def _form(info: Any) -> str:
             return _sized("text", least, most)
         case inspect.IntType():
             most = info.le if info.le is not None else None if info.lt is None else info.lt - 1
-            return "integer" if most is None else f"integer to {most:,}"
+            return "integer" if most is None else f"integer up to {most:,}"
         case inspect.CustomType(cls=cls) if cls is _ADDRESS:
             return "4 or 16 bytes"
         case inspect.CustomType(cls=cls) if cls is Secret:
@@ -152,7 +159,7 @@ def _written(default: object) -> str:
 def _sized(what: str, least: int | None, most: int | None) -> str:
     if most is None:
         return what
-    return f"{most} {what}" if least == most else f"{what}, at most {most}"
+    return f"{most} {what}" if least == most else f"{what} (at most {most})"
 
 
 if __name__ == "__main__":

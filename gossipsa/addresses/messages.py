@@ -29,20 +29,20 @@ class Reason(IntEnum):
 
 
 class AddressClaim(Value, frozen=True):
-    """An address that the sender holds."""
+    """A service address that the sender holds."""
 
     address: IpAddress
     epoch: Epoch
-    """Of two holders the one with the higher epoch keeps it."""
+    """Decides between two holders: the higher epoch keeps the address."""
     reason: Reason
     held_s: U32
-    """Since when, in seconds before this was said."""
+    """For how many seconds the sender has held the address."""
     takers: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)] = ()
-    """Who takes it if the sender dies, the first one first."""
+    """The standbys, in the order in which they take the address over."""
     pinned: bool = False
-    """True if the operator wants it to stay where it is as long as that gateway lives."""
+    """True if the operator has pinned the address to the sender until that gateway dies."""
     used: bool = False
-    """True if clients are served there."""
+    """True if the sender serves clients at the address."""
 
 
 class AddressNetwork(Value, frozen=True):
@@ -53,27 +53,28 @@ class AddressNetwork(Value, frozen=True):
 
 
 class TellAddresses(Value, frozen=True, tag=70):
-    """All that the sender has to say of service addresses; takes the place of what it said before."""
+    """The sender's complete state of service addresses. It replaces the previous message."""
 
     NEW_AT: ClassVar[int] = 2
 
     held: Annotated[tuple[AddressClaim, ...], Meta(max_length=ADDRESSES_MAX)]
     homes: Annotated[tuple[IpAddress, ...], Meta(max_length=ADDRESSES_MAX)]
-    """Addresses that belong to it as long as all is well."""
+    """The addresses whose home gateway is the sender (`[addresses] own`)."""
     takes: Annotated[tuple[AddressNetwork, ...], Meta(max_length=ADDRESSES_MAX)]
-    """Where addresses lie that it could hold for others."""
+    """The networks for whose addresses the sender is a standby (`[addresses] takes`)."""
 
 
 class AskForAddress(Value, frozen=True, tag=71):
-    """Taker to the other takers: I hear nobody at this address, nor its holder. Do you?"""
+    """Standby to the other standbys: liveness probes to this address and its holder are unanswered. Asks for
+    their consent to take the address."""
 
     NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch
-    """Under which the sender will hold it."""
+    """The epoch under which the sender will hold the address."""
     holder: SentName
-    """Who is thought dead."""
+    """The holder that the sender considers dead."""
 
 
 class AddressVerdict(IntEnum):
@@ -88,20 +89,20 @@ class AddressVerdict(IntEnum):
 
 
 class AnswerForAddress(Value, frozen=True, tag=72):
-    """Answer to `AskForAddress`."""
+    """Response to `AskForAddress`."""
 
     NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch
-    """As asked for."""
+    """The epoch in the request."""
     verdict: AddressVerdict
     known: Epoch
-    """The highest epoch that the answerer knows."""
+    """The highest epoch that the sender knows for the address."""
 
 
 class GiveUpAddress(Value, frozen=True, tag=73):
-    """Taker to the other takers: I could not take it. The next one may try."""
+    """Standby to the other standbys: the sender failed to take the address, so the next standby may try."""
 
     NEW_AT: ClassVar[int] = 2
 
@@ -110,13 +111,13 @@ class GiveUpAddress(Value, frozen=True, tag=73):
 
 
 class PassAddress(Value, frozen=True, tag=74):
-    """Holder to a taker: I have let go of it, and of its clients. Take it."""
+    """Holder to a standby: the sender has released the address and its clients. The receiver takes them."""
 
     NEW_AT: ClassVar[int] = 2
 
     address: IpAddress
     epoch: Epoch
-    """Under which the sender held it."""
+    """The epoch under which the sender held the address."""
 
 
 AddressMessage = TellAddresses | AskForAddress | AnswerForAddress | GiveUpAddress | PassAddress

@@ -111,13 +111,14 @@ class IkeSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False
     """Message ID of the next request expected from the client."""
     established: bool = False
     additional_secrets: Secret | None = None
-    """Of the additional key exchanges of the rekey that made this SA, one after the other (RFC 9370 section
-    2.2.4). Those of a first IKE_SA are told apart: each makes new keys, as a rekey does."""
+    """The concatenated secrets of the additional key exchanges in the rekey that created this SA (RFC 9370
+    section 2.2.4). Those of an initial IKE_SA are reported separately, because each derives new keys as a
+    rekey does."""
     additional_key_exchanges: KeyExchanges = ()
-    """Their methods; 0 where one of several was left out."""
+    """The methods of those key exchanges; 0 for one that was omitted."""
     is_sk_d_known: bool = True
-    """False if SK_d does not follow from this: a postquantum preshared key went into it (RFC 8784 section 3),
-    which the IKE daemon keeps to itself."""
+    """False if SK_d cannot be derived from these fields, because it depends on a postquantum preshared key
+    (RFC 8784 section 3) that the IKE daemon does not export."""
 
 
 class ChildSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
@@ -149,9 +150,9 @@ class ChildSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=Fal
     local_selectors: Selectors
     remote_selectors: Selectors
     additional_secrets: Secret | None = None
-    """Of additional key exchanges, one after the other (RFC 9370 section 2.2.4)."""
+    """The concatenated secrets of additional key exchanges (RFC 9370 section 2.2.4)."""
     additional_key_exchanges: KeyExchanges = ()
-    """Their methods; 0 where one of several was left out."""
+    """The methods of those key exchanges; 0 for one that was omitted."""
 
 
 def ends_of(child: ChildSa, ike_sa: IkeSa) -> tuple[IpAddress, IpAddress]:
@@ -175,12 +176,12 @@ def is_of_mobile_node(child: ChildSa) -> bool:
 
 
 class Uncarried(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
-    """Something of a client that cannot be told to another gateway."""
+    """A part of a client's state that cannot be replicated."""
 
     inbound_spi: U32
-    """Of the CHILD_SA that it is, or 0."""
+    """The SPI of the affected CHILD_SA, or 0."""
     what: Name
-    """Fit for a log, such as "CHILD_SA 'net' uses AH instead of ESP"."""
+    """A description for the log."""
 
 
 class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
@@ -195,7 +196,7 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
     ike_sas: Annotated[tuple[IkeSa, ...], Meta(min_length=1, max_length=IKE_SAS_MAX)]
     children: Annotated[tuple[ChildSa, ...], Meta(max_length=CHILDREN_MAX)] = ()
     uncarried: Annotated[tuple[Uncarried, ...], Meta(max_length=CHILDREN_MAX)] = ()
-    """What the client would lose if it moved: it stays where it is."""
+    """Parts of the client that cannot be replicated. A client that has any is not moved."""
 
     @property
     def is_bare(self) -> bool:
@@ -225,10 +226,7 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
 
 
 class SaCounters(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
-    """Sequence numbers of one CHILD_SA, as its kernel knows them.
-
-    Numbers are 64-bit (RFC 4303 section 2.2.1); without ESN the high half is zero.
-    """
+    """The sequence numbers of one CHILD_SA, as read from the kernel."""
 
     outbound_spi: U32
     inbound_spi: U32

@@ -20,36 +20,36 @@ gateway can read is agreed upon by handshakes, see `wire.levels`."""
 
 
 class Gossip(Value, frozen=True, tag=1):
-    """Membership: SWIM probes, answers and updates."""
+    """Carries one packet of the membership protocol (SWIM): probes, acknowledgements and updates."""
 
     packet: SwimPacket
 
 
 class GatewayMetadata(Value, frozen=True):
-    """What a gateway tells all others about itself, inside its membership entry.
+    """The data that a gateway publishes about itself in its membership entry.
 
-    Its place, site and zone, stands in its identity.
+    Its site and zone are in its mesh identity.
     """
 
     protocol_version: int
     capacity: int
-    """0 takes no records."""
+    """The gateway's weight as a replica. With 0 it holds no copies."""
     ike_addresses: tuple[IpAddress, ...]
-    """Where its IKE daemon listens; asked for a sign of life before its clients are taken over."""
+    """The addresses of its IKE daemon, to which standbys send liveness probes."""
     draining: bool = False
-    """True while it is being emptied: it takes no records and no clients."""
+    """True while the gateway is drained. It then accepts no copies and no clients."""
     records: int = 0
-    """How many records it holds, about: told anew when it is an eighth more or less."""
+    """Roughly how many copies it holds. Updated when the number changes by an eighth."""
 
 
 class OfferTrust(Value, frozen=True, tag=40):
-    """Tells which version of the trust list the sender has."""
+    """Announces the version of the sender's trust list."""
 
     version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
 
 
 class PassTrust(Value, frozen=True, tag=41):
-    """Brings a gateway up that is behind."""
+    """Sends the trust list to a gateway that has an older version."""
 
     trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
 

@@ -20,31 +20,31 @@ ANSWER_BYTES_MAX = 512 << 10
 
 
 class AskGateway(Value, frozen=True, tag=80):
-    """An operator's question to another gateway. One that does not know the topic says so."""
+    """Forwards an operator's query to another gateway. An unknown topic gets a response that says so."""
 
     NEW_AT: ClassVar[int] = 2
 
     number: U64
-    """Of the question; the answer has it too."""
+    """Identifies the query. The response repeats it."""
     topic: Annotated[str, Meta(max_length=32)]
     """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
     `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
     with `{"home": name, "networks": [prefix, ...]}`."""
     subject: Annotated[str, Meta(max_length=512)] = ""
-    """Of `explain`: a name or an address of the client. Of `rehearse`: the name of a gateway.
-    Of `give-back`: the id of a client, in hexadecimal. Of `networks`: the name of a home gateway."""
+    """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
+    ID in hexadecimal. For `networks`: the name of a home gateway."""
     since: U64 = 0
-    """Of `events`: the number of the last one that is known."""
+    """For `events`: the number of the last event that the sender already has."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):
-    """The answer to AskGateway."""
+    """Response to `AskGateway`."""
 
     NEW_AT: ClassVar[int] = 2
 
     number: U64
     answer: Annotated[bytes, Meta(max_length=ANSWER_BYTES_MAX)]
-    """A JSON object; docs/commands.md has its fields."""
+    """A JSON object, with the fields that docs/reference/json.md describes."""
 
 
 Question = AskGateway | AnswerGateway

@@ -37,14 +37,14 @@ _SENDERS_MAX = 1_024
 
 
 class PassIdentities(Value, frozen=True, tag=42):
-    """Tells of identities that were issued anew, the receiver's own perhaps among them."""
+    """Distributes renewed mesh identities, which may include the receiver's own."""
 
     NEW_AT: ClassVar[int] = 2
 
     identities: Annotated[
         tuple[Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)], ...], Meta(max_length=IDENTITIES_MAX)
     ]
-    """Each encoded: an `Identity`."""
+    """Each element is an encoded `Identity`."""
 
 
 class IdentitiesGiven(Input, frozen=True):

@@ -41,7 +41,7 @@ def in_parts(
 
 
 class LaneGrant(Value, frozen=True):
-    """Lanes of one key, given to the receiving boot for good."""
+    """Lanes of one key, granted permanently to the receiving instance."""
 
     outbound_spi: U32
     lanes: U64
@@ -49,20 +49,20 @@ class LaneGrant(Value, frozen=True):
 
 
 class RecordCopy(Value, frozen=True):
-    """A record for one replica, with what that replica alone is granted."""
+    """A record for one replica, with the lanes that are granted to that replica."""
 
     record: ClientRecord
     grants: Annotated[tuple[LaneGrant, ...], Meta(max_length=CHILDREN_MAX)] = ()
 
 
 class PutRecords(Value, frozen=True, tag=2):
-    """Owner to replica: keep these."""
+    """Owner to replica: store these records."""
 
     copies: Annotated[tuple[RecordCopy, ...], ListLength]
 
 
 class RecordVersion(Value, frozen=True):
-    """What a record was when it was acknowledged or refused."""
+    """Identifies one version of a client's record."""
 
     client: SentClient
     epoch: Epoch
@@ -74,47 +74,47 @@ class RecordVersion(Value, frozen=True):
 
 
 class AcknowledgeRecords(Value, frozen=True, tag=3):
-    """Replica to owner: these are kept."""
+    """Replica to owner: these versions are stored."""
 
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
 
 
 class Amendment(Value, frozen=True):
-    """A record that has other replicas or message IDs, and is else what it was in an earlier version."""
+    """A new version of a record in which only the replica set or the IKE message IDs changed."""
 
     client: SentClient
     epoch: Epoch
     sequence: Sequence
-    """As amended."""
+    """The record's sequence after the change."""
     since: Sequence
-    """The earliest version that is else the same."""
+    """The oldest sequence to which the amendment can be applied."""
     message_id_initiator: MessageId
-    """Of the client's current IKE_SA."""
+    """This and the next field belong to the client's current IKE_SA."""
     message_id_responder: MessageId
 
 
 class AmendRecords(Value, frozen=True, tag=15):
-    """Owner to replica: what has changed of records that you have. Acknowledged like a copy of each."""
+    """Owner to replica: small changes to stored records. Answered with `AcknowledgeRecords`."""
 
     replicas: Annotated[tuple[Holder, ...], Meta(max_length=REPLICAS_MAX)]
-    """Of all of them."""
+    """The replica set of every amended record."""
     amendments: Annotated[tuple[Amendment, ...], ListLength]
 
 
 class DropRecords(Value, frozen=True, tag=4):
-    """Owner to former replica: these are no longer yours to keep (client gone, or another replica chosen)."""
+    """Owner to former replica: delete these copies, because the client is gone or has another replica."""
 
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
 
 
 class AcknowledgeDrops(Value, frozen=True, tag=14):
-    """Replica to owner: these are kept no longer."""
+    """Replica to owner: these copies are deleted."""
 
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
 
 
 class CounterUpdate(Value, frozen=True):
-    """Sequence numbers of one client."""
+    """The ESP sequence numbers of one client."""
 
     client: SentClient
     epoch: Epoch
@@ -122,15 +122,15 @@ class CounterUpdate(Value, frozen=True):
 
 
 class UpdateCounters(Value, frozen=True, tag=5):
-    """Owner to replica: counters went on."""
+    """Owner to replica: the current ESP sequence numbers of these clients."""
 
     updates: Annotated[tuple[CounterUpdate, ...], ListLength]
     number: U64 = 0
-    """Of the message."""
+    """Identifies this message in `AcknowledgeCounters`."""
 
 
 class AcknowledgeCounters(Value, frozen=True, tag=16):
-    """Replica to owner: the counters of this message are noted."""
+    """Replica to owner: the `UpdateCounters` message with this number was applied."""
 
     number: U64
 
@@ -140,30 +140,31 @@ class Verdict(Value, frozen=True):
 
     client: SentClient
     epoch: Epoch
-    """Of the record that was looked at."""
+    """The epoch of the record that was checked."""
     reason: Annotated[str, Meta(max_length=REASON_CHARACTERS_MAX)]
-    """Why not: see obstacles.py. An empty text if it could."""
+    """Empty if the takeover is possible, otherwise a reason from obstacles.py."""
     is_unchecked: bool = False
-    """True if the replica could not find out yet. Its copy is kept, but does not count as protection."""
+    """True if the replica could not check yet. It keeps the copy, which does not count as protection."""
 
 
 class TellVerdicts(Value, frozen=True, tag=60):
-    """Replica to owner: which of your clients could be taken over here.
+    """Replica to owner: reports which of the owner's clients the replica could take over.
 
-    Of a client of which nothing was told the copy counts.
+    A copy for which no verdict was reported counts as protection.
     """
 
     NEW_AT: ClassVar[int] = 2
 
     number: U64
-    """Of the message."""
+    """Identifies this message in `AcknowledgeVerdicts`."""
     verdicts: Annotated[tuple[Verdict, ...], ListLength]
     has_new_means: bool = False
-    """True if what was refused here before, and is not here any more, may be tried again."""
+    """True if the replica's capabilities changed, so that the owner may send refused and dropped copies
+    again."""
 
 
 class AcknowledgeVerdicts(Value, frozen=True, tag=61):
-    """Owner to replica: the verdicts of this message are noted."""
+    """Owner to replica: the `TellVerdicts` message with this number was applied."""
 
     NEW_AT: ClassVar[int] = 2
 
@@ -171,49 +172,50 @@ class AcknowledgeVerdicts(Value, frozen=True, tag=61):
 
 
 class RecallRecords(Value, frozen=True, tag=11):
-    """A gateway that started anew asks the others for the records of its clients."""
+    """A restarted gateway asks another gateway for the records of the clients that it owned."""
 
     shard: Shard = 0
-    """From which shard on. An answer says with which to go on."""
+    """The first shard to return: 0, or `following` of the previous response."""
 
 
 class ReturnRecords(Value, frozen=True, tag=12):
-    """Answer to a recall: records whose owner is the one who asked, or was until we took over."""
+    """Response to `RecallRecords`: records that the requester owns, or owned before a takeover."""
 
     records: Annotated[tuple[ClientRecord, ...], ListLength]
     last: bool
-    """True for the last message of the answer."""
+    """True in the last message of the response."""
     following: Annotated[int, Meta(ge=0, le=SHARD_COUNT)] = 0
-    """Where the next question has to go on; SHARD_COUNT if this was all, 0 if it answers no question."""
+    """The shard at which the next request continues. 256 if none is left, 0 if the message is unsolicited."""
 
 
 class ReleaseRecords(Value, frozen=True, tag=13):
-    """A gateway that started anew has no trace of these clients: take them over."""
+    """Owner to replica: the owner does not serve these clients, as after a restart. Take them over."""
 
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
 
 
 class AuditShards(Value, frozen=True, tag=20):
-    """Owner to replica: do you hold this of these shards? Answered by ShardDifference if not."""
+    """Owner to replica: the expected fingerprints of shards. A mismatch is answered with
+    `ShardDifference`."""
 
     salt: Salt
     shards: Shards
     fingerprints: Annotated[bytes, Meta(max_length=8 * SHARD_COUNT)]
-    """8 bytes a shard: `audit.fingerprint` of what the owner believes to be there."""
+    """8 bytes per shard: the `audit.fingerprint` of the copies that the replica should have."""
 
 
 class ShardDifference(Value, frozen=True, tag=21):
-    """Replica to owner: the shards in which we differ, and cells of all records in them."""
+    """Replica to owner: the shards whose fingerprints differ, and IBLT cells of all records in them."""
 
     salt: Salt
     shards: Shards
     first: CellIndex
     cells: bytes
-    """`iblt.Cells`, from `first` on."""
+    """Encoded `iblt.Cells`, starting at the index `first`."""
 
 
 class AskCells(Value, frozen=True, tag=22):
-    """Owner to replica: the difference is greater than so many cells can tell."""
+    """Owner to replica: requests more IBLT cells, because those received do not decode the difference."""
 
     salt: Salt
     shards: Shards
@@ -222,7 +224,7 @@ class AskCells(Value, frozen=True, tag=22):
 
 
 class AskVersions(Value, frozen=True, tag=23):
-    """Owner to replica: what are these records, which are not known here in these versions?"""
+    """Owner to replica: asks which records belong to symbols that only the replica has."""
 
     salt: Salt
     shards: Shards
@@ -230,6 +232,6 @@ class AskVersions(Value, frozen=True, tag=23):
 
 
 class TellVersions(Value, frozen=True, tag=24):
-    """Answer to AskVersions."""
+    """Response to `AskVersions`."""
 
     versions: Annotated[tuple[RecordVersion, ...], Meta(max_length=SYMBOLS_A_MESSAGE_MAX)]

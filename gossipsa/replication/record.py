@@ -62,13 +62,13 @@ class KeyNumbers(Value, frozen=True):
 
     outbound_spi: U32
     creator: Holder
-    """The boot that negotiated the key."""
+    """The instance that negotiated the key."""
     ceiling: U64
-    """No holder of an earlier or of this epoch sends a higher number."""
+    """No owner in this or an earlier epoch sends a higher sequence number."""
 
 
 class ClientRecord(Value, frozen=True):
-    """One client, as its owner describes it to the replicas."""
+    """The state of one client that its owner replicates."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
     HINTS: ClassVar[tuple[str, ...]] = ("route_offset",)
@@ -76,27 +76,27 @@ class ClientRecord(Value, frozen=True):
     client: SentClient
     owner: SentName
     epoch: Epoch
-    """`epoch.boot` is the owner's boot."""
+    """`epoch.boot` is the owner's instance ID."""
     sequence: Sequence
     """Counts changes within the epoch."""
     state: ClientState
     keys: Annotated[tuple[KeyNumbers, ...], Meta(max_length=CHILDREN_MAX)]
     replicas: Annotated[tuple[Holder, ...], Meta(max_length=REPLICAS_MAX)]
-    """Who may hold a copy, in the order in which they take over."""
+    """The instances that may hold a copy, in the order in which they take over."""
     counters: Annotated[tuple[SaCounters, ...], Meta(max_length=CHILDREN_MAX)] = ()
-    """As last read by the owner."""
+    """The sequence numbers that the owner last read from its kernel."""
     home: Annotated[GatewayName, Meta(max_length=64)] = GatewayName("")
-    """The gateway that the client connected to itself."""
+    """The gateway to which the client originally connected."""
     former_owners: Annotated[tuple[SentName, ...], Meta(max_length=FORMER_OWNERS_MAX)] = ()
-    """From whom it was taken over, the latest first. Their IKE daemons may believe that they serve the client
-    still: whoever owns it tells them when they start anew."""
+    """Previous owners, the latest first. Their IKE daemons may still have the client, so the owner notifies
+    them when they restart."""
     last_redirect: SentRequest | None = None
-    """By which the client came to its owner; None if it connected there itself."""
+    """The redirect that brought the client to its owner; None if it connected there directly."""
     first_untaken: SentRequest | None = None
-    """Of the requests that gossipsa sent, and that the owner's IKE daemon has gone on above, the first one
-    which the client may not have taken yet; None if it has taken all."""
+    """The first request from gossipsa that the client may not have processed, although the owner's IKE daemon
+    has skipped its message ID. None if the client has processed all of them."""
     found_ike_sa: IkeSpis | None = None
-    """An IKE_SA that was in use already when its owner made this record, as an earlier one was lost."""
+    """An IKE_SA that was already in use when the owner created this record to replace a lost one."""
     route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
     """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
 

@@ -12,7 +12,7 @@ from gossipsa.wire.codec import Value
 
 
 class SentRequest(Value, frozen=True):
-    """By what a client knows it."""
+    """Identifies an IKE request to a client, by IKE_SA and message ID."""
 
     spis: IkeSpis
     message_id: MessageId

@@ -61,11 +61,11 @@ class MemberState(IntEnum):
 
 
 class Testimony(Struct, frozen=True, array_like=True, kw_only=True):
-    """The witness found the member silent in this boot and incarnation, first hand."""
+    """A witness's signed statement that this instance and incarnation of a member failed its own probe."""
 
     witness: Name
     signature: Signature
-    """The witness's own, over `statements.suspicion`."""
+    """Made by the witness, over `statements.suspicion`."""
 
 
 class Update(
@@ -74,32 +74,32 @@ class Update(
     array_like=True,
     kw_only=True,
 ):
-    """A claim about one member.
+    """A statement about the state of one member.
 
-    Complete updates carry the member's own words, from `boot` to `succeeds`, its identity and its signature:
-    those of state ALIVE and LEFT, which nobody else can say, and those of a full state. Suspicions and
-    verdicts that travel as gossip are not complete: they name the words that they are about, by boot and
-    incarnation, and carry the testimonies that convinced their author.
+    A complete update carries the member's own data (`boot` to `succeeds`), its mesh identity and its
+    signature. Updates of state ALIVE and LEFT, which only the member can issue, are complete, and so are
+    those in a StateReply. Gossiped suspicions and failures are not complete: they refer to the member's data
+    by instance ID and incarnation, and carry the testimonies.
     """
 
     member: Name
     boot: Boot
     incarnation: Incarnation
-    """Raised by the member itself only: with each refutation and each change of what it says of itself."""
+    """Raised only by the member itself, when it refutes a suspicion or changes its own data."""
     state: MemberState
     evidence: Annotated[tuple[Testimony, ...], Meta(max_length=EVIDENCE_MAX)] = ()
-    """Who suspects the member; exactly the suspicions and verdicts have any."""
+    """The testimonies against the member. Present exactly in the states SUSPECT and FAILED."""
     age_s: Annotated[int, Meta(ge=0, lt=1 << 32)] = 0
-    """Seconds since the member failed or left, so that everybody forgets it at the same time."""
+    """Seconds since the member failed or left, so that all members forget it at the same time."""
     address: Annotated[bytes, Meta(max_length=16)] = b""
     """4 or 16 bytes; empty if the update is not complete."""
     port: Annotated[int, Meta(ge=0, lt=1 << 16)] = 0
     metadata: Annotated[bytes, Meta(max_length=METADATA_BYTES_MAX)] = b""
     succeeds: Annotated[bytes, Meta(max_length=BOOT_ID_BYTES)] = b""
-    """The boot that this one replaced and knew of; empty if it knew of none."""
+    """The ID of the instance that this one replaced; empty if it knew of none."""
     identity: Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)] = b""
     signature: Annotated[bytes, Meta(max_length=SIGNATURE_BYTES)] = b""
-    """The member's own, over `statements.own_words`."""
+    """Made by the member, over `statements.own_words`."""
 
     @property
     def complete(self) -> bool:
@@ -116,7 +116,7 @@ class Ping(Struct, frozen=True, array_like=True, kw_only=True, tag=1):
 
     sequence: Sequence32
     locate: bool = False
-    """Asks where the receiver is, too."""
+    """True to request the receiver's network coordinate too."""
 
 
 class Ack(Struct, frozen=True, array_like=True, kw_only=True, tag=2):
@@ -124,7 +124,7 @@ class Ack(Struct, frozen=True, array_like=True, kw_only=True, tag=2):
 
     sequence: Sequence32
     coordinate: Annotated[bytes, Meta(max_length=COORDINATE_BYTES)] = b""
-    """Where the sender is, if that was asked; see `coordinates`."""
+    """The sender's network coordinate, if it was requested; see `coordinates`."""
 
 
 class PingRequest(Struct, frozen=True, array_like=True, kw_only=True, tag=3):
@@ -135,21 +135,21 @@ class PingRequest(Struct, frozen=True, array_like=True, kw_only=True, tag=3):
 
 
 class IndirectAck(Struct, frozen=True, array_like=True, kw_only=True, tag=4):
-    """The target of a PingRequest answered the sender of this."""
+    """Reports that the target of a PingRequest answered the relay."""
 
     sequence: Sequence32
     boot: Boot
-    """The boot that answered."""
+    """The instance ID of the target."""
 
 
 class Nack(Struct, frozen=True, array_like=True, kw_only=True, tag=5):
-    """The target of a PingRequest has not answered yet; the sender of this is well and keeps trying."""
+    """Reports that the target of a PingRequest has not answered yet. The relay keeps trying."""
 
     sequence: Sequence32
 
 
 class Heard(Struct, frozen=True, array_like=True, kw_only=True, tag=6):
-    """Counter-evidence for a suspicion: this member has answered the sender since the suspicion arose."""
+    """Evidence against a suspicion: the member has answered the sender since the suspicion began."""
 
     member: Name
     boot: Boot
@@ -157,17 +157,17 @@ class Heard(Struct, frozen=True, array_like=True, kw_only=True, tag=6):
 
 
 class StateRequest(Struct, frozen=True, array_like=True, kw_only=True, tag=7):
-    """A newcomer asks for the receiver's full state; what it says of itself is in this packet."""
+    """A joining member requests the receiver's member list. Its own update is in the same packet."""
 
     sequence: Sequence32
     over_stream: bool = False
-    """Came over the stream, and is to be answered so: datagrams may not pass."""
+    """True if the request was sent over TCP. The reply must use TCP too, since UDP may be blocked."""
 
 
 class StateReply(Struct, frozen=True, array_like=True, kw_only=True, tag=8):
-    """The updates of this packet are the full state of the sender, or a part of it.
+    """Marks the updates in this packet as the sender's member list, or one part of it.
 
-    The parts need no order: claims may be taken in one by one.
+    The parts may arrive in any order, because each update is applied separately.
     """
 
     sequence: Sequence32
@@ -176,7 +176,7 @@ class StateReply(Struct, frozen=True, array_like=True, kw_only=True, tag=8):
 
 
 class StreamPing(Struct, frozen=True, array_like=True, kw_only=True, tag=9):
-    """Asks the receiver for a StreamAck. It goes over the stream, as its answer does."""
+    """Asks the receiver for a StreamAck. Both are sent over TCP."""
 
     sequence: Sequence32
 
@@ -186,11 +186,11 @@ class StreamAck(Struct, frozen=True, array_like=True, kw_only=True, tag=13):
 
     sequence: Sequence32
     silent_ms: Annotated[int, Meta(ge=0, le=SILENT_MS_MAX)]
-    """Since a datagram of the receiver reached the sender of this, or longer."""
+    """For at least how long the sender has received no UDP packet from the receiver."""
 
 
 class DigestRequest(Struct, frozen=True, array_like=True, kw_only=True, tag=10):
-    """Asks the receiver for a DigestReply: this is all that the sender knows, as fingerprints."""
+    """Fingerprints of the sender's member list, one per bucket. Answered with a DigestReply."""
 
     sequence: Sequence32
     fingerprints: Annotated[
@@ -200,18 +200,18 @@ class DigestRequest(Struct, frozen=True, array_like=True, kw_only=True, tag=10):
 
 
 class Version(Struct, frozen=True, array_like=True, kw_only=True):
-    """What is known of a member, without saying it."""
+    """Identifies the latest known update about a member, for comparing member lists."""
 
     tag: Annotated[int, Meta(ge=0)]
-    """64 bits of the hash of its name."""
+    """A 64-bit hash of the member's name."""
     boot: Annotated[bytes, Meta(min_length=BOOT_TAG_BYTES, max_length=BOOT_TAG_BYTES)]
-    """The first bytes of its boot id."""
+    """The first bytes of its instance ID."""
     incarnation: Incarnation
     state: MemberState
 
 
 class DigestReply(Struct, frozen=True, array_like=True, kw_only=True, tag=11):
-    """All versions in the buckets that differ; nothing if none does."""
+    """The versions of all members in the buckets that differ. Empty if no bucket differs."""
 
     sequence: Sequence32
     buckets: Annotated[
@@ -221,27 +221,27 @@ class DigestReply(Struct, frozen=True, array_like=True, kw_only=True, tag=11):
 
 
 class Fetch(Struct, frozen=True, array_like=True, kw_only=True, tag=12):
-    """Asks for what the receiver knows of these members."""
+    """Requests complete updates about these members."""
 
     tags: Annotated[tuple[Annotated[int, Meta(ge=0)], ...], Meta(max_length=UPDATES_MAX)]
 
 
 class Yielding(Struct, frozen=True, array_like=True, kw_only=True, tag=21):
-    """Two hosts share the sender's name: the boot that sends this gives it up."""
+    """Two hosts use the sender's name. The sending instance gives the name up."""
 
     successor: Boot
-    """The boot that keeps the name; it is to be told."""
+    """The instance that keeps the name. The receiver notifies it with Yielded."""
     signature: Signature
-    """By the key of the name, over `statements.yielding`."""
+    """Made with the member's key, over `statements.yielding`."""
 
 
 class Yielded(Struct, frozen=True, array_like=True, kw_only=True, tag=22):
-    """Tells the receiver that another host had its name and gave it up."""
+    """Notifies the receiver that another host used its name and has given it up."""
 
     boot: Boot
-    """The one that gave it up."""
+    """The instance that gave the name up."""
     signature: Signature
-    """That of its Yielding."""
+    """The signature from that instance's Yielding."""
 
 
 Message = (
@@ -264,9 +264,9 @@ Message = (
 
 
 class SwimPacket(Struct, frozen=True, array_like=True, kw_only=True):
-    """All that one member tells another at one time. Bytes, strings and integers only."""
+    """One packet of the membership protocol. It contains only bytes, strings and integers."""
 
     boot: Boot
-    """Boot of the sender."""
+    """The sender's instance ID."""
     messages: Annotated[tuple[Message, ...], Meta(max_length=MESSAGES_MAX)] = ()
     updates: Annotated[tuple[Update, ...], Meta(max_length=UPDATES_MAX)] = ()

@@ -16,26 +16,26 @@ from gossipsa.wire.codec import Value
 
 
 class CeilingClaim(Value, frozen=True):
-    """The claimer will send no number of this key above `ceiling`."""
+    """The highest sequence number that the claiming standby will send under one key."""
 
     outbound_spi: U32
     ceiling: U64
 
 
 class ClientClaim(Value, frozen=True):
-    """One client of a claim."""
+    """The claim for one client."""
 
     client: SentClient
     epoch: Epoch
-    """The epoch that the claimer will own."""
+    """The epoch under which the standby will own the client."""
     ceilings: Annotated[tuple[CeilingClaim, ...], Meta(max_length=CHILDREN_MAX)]
 
 
 class Claim(Value, frozen=True, tag=6):
-    """Taker to all other holders of the records: may I?"""
+    """Standby to the other replicas: asks for their consent to take these clients over."""
 
     owner: SentName
-    """Who is thought dead."""
+    """The owner that the sender considers dead."""
     claims: Annotated[tuple[ClientClaim, ...], ListLength]
 
 
@@ -51,37 +51,38 @@ class Verdict(IntEnum):
 
 
 class ClaimAnswer(Value, frozen=True):
-    """Answer for one client."""
+    """The answer to the claim for one client."""
 
     client: SentClient
     claimed: Epoch
     verdict: Verdict
     known: Epoch
-    """The highest epoch that the answerer knows."""
+    """The highest epoch that the sender knows for the client."""
 
 
 class AnswerClaims(Value, frozen=True, tag=7):
-    """Holder to taker."""
+    """Response to `Claim`."""
 
     answers: Annotated[tuple[ClaimAnswer, ...], ListLength]
 
 
 class EndClaims(Value, frozen=True, tag=8):
-    """Taker to the other holders: these clients did not answer me; the next one may try."""
+    """Standby to the other replicas: these clients did not answer the redirect, so the next standby may
+    try."""
 
     versions: Annotated[tuple[RecordVersion, ...], ListLength]
 
 
 class Ownership(Value, frozen=True):
-    """Who serves a client."""
+    """The owner of a client, and the epoch of that ownership."""
 
     client: SentClient
     owner: SentName
     epoch: Epoch
     obeyed: SentRequest | None = None
-    """`ClientRecord.obeyed`, if it is known."""
+    """`ClientRecord.obeyed`, if known: when the client last confirmed this owner, as an IKE message ID."""
     connection: RecordVersion | None = None
-    """The owner's record, if it is under another id: the client connected anew."""
+    """The owner's record, if that has another client ID because the client reconnected."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Ownership:
@@ -106,19 +107,19 @@ class Ownership(Value, frozen=True):
 
 
 class AnnounceOwnership(Value, frozen=True, tag=9):
-    """Owner to former owners and to whoever else believes otherwise. Repeated until acknowledged."""
+    """Owner to former owners and rivals: states who owns these clients. Repeated until acknowledged."""
 
     ownerships: Annotated[tuple[Ownership, ...], ListLength]
 
 
 class AcknowledgeOwnership(Value, frozen=True, tag=10):
-    """Answer to an announcement: known, and obeyed."""
+    """Response to `AnnounceOwnership`: the sender has accepted these ownerships."""
 
     ownerships: Annotated[tuple[Ownership, ...], ListLength]
 
 
 class Offer(Value, frozen=True):
-    """A client that its owner wants moved, and the version of its record that the target must have."""
+    """A client to be switched over, and the version of its record that the target must have."""
 
     client: SentClient
     epoch: Epoch
@@ -126,7 +127,7 @@ class Offer(Value, frozen=True):
 
 
 class OfferClients(Value, frozen=True, tag=30):
-    """Living owner to a replica: take these over, with my consent. Repeated until answered."""
+    """Owner to replica: asks it to take these clients over in a switchover. Repeated until answered."""
 
     offers: Annotated[tuple[Offer, ...], ListLength]
 
@@ -149,44 +150,46 @@ class OfferOutcome(IntEnum):
 
 
 class OfferAnswer(Value, frozen=True):
-    """Answer for one client."""
+    """The state of the switchover of one client."""
 
     client: SentClient
     epoch: Epoch
-    """As offered."""
+    """The epoch in the offer."""
     outcome: OfferOutcome
     next_message_id: MessageId = 0
-    """After GAVE_UP or CALLED: the message ID that the client expects of its gateway, as far as it said."""
+    """With GAVE_UP or CALLED: the message ID that the client expects next from its gateway, if known."""
     remote: Endpoint | None = None
-    """After GAVE_UP: where the client is, if it speaks to the sender."""
+    """With GAVE_UP: the client's endpoint, if the sender receives packets from it."""
 
 
 class AnswerOffers(Value, frozen=True, tag=31):
-    """Target to owner. That the client is the target's now is said by an AnnounceOwnership."""
+    """Target to owner: the progress of a switchover. Success is reported with `AnnounceOwnership`."""
 
     answers: Annotated[tuple[OfferAnswer, ...], ListLength]
 
 
 class CloseWindows(Value, frozen=True, tag=32):
-    """To the owner, from a former one or from a taker that had the service address: what it received last."""
+    """To the owner: the last sequence numbers that the sender received, to update the owner's replay windows.
+    Sent by a former owner, or by a standby that held the service address."""
 
     updates: Annotated[tuple[CounterUpdate, ...], ListLength]
 
 
 class TellOfCalls(Value, frozen=True, tag=34):
-    """To an owner: an earlier boot of mine took you for dead, and may have told clients of yours to come."""
+    """To an owner: an earlier instance of the sender declared the owner dead, and may have redirected its
+    clients."""
 
 
 class HeldAddress(Value, frozen=True):
-    """A virtual address in use, and a digest of the client's identities."""
+    """A virtual IP in use, with a digest of its client's identities."""
 
     address: IpAddress
     peer: bytes
 
 
 class HoldAddresses(Value, frozen=True, tag=33):
-    """Owner to the home of clients that moved: do not give these addresses to others."""
+    """Owner to the home gateway of moved clients: do not lease these virtual IPs to other clients."""
 
     held: tuple[HeldAddress, ...]
     first: bool
-    """True for the first message of a list, which takes the place of the list before."""
+    """True in the first message of a list. The list replaces the sender's previous list."""

@@ -18,41 +18,41 @@ _PEER_KEY_BYTES = 8
 
 
 class AskForTicketKey(Value, frozen=True, tag=90):
-    """Owner to a gateway that may go on with its clients: with which key do I seal tickets for you?
+    """Owner to a possible standby: requests a key with which to encrypt tickets for that standby.
 
-    Repeated until answered, and within an hour of that.
+    Repeated until answered, and again within an hour.
     """
 
     NEW_AT: ClassVar[int] = 2
 
 
 class GiveTicketKey(Value, frozen=True, tag=91):
-    """Answer to AskForTicketKey. The key is for the boot that asked, and for nobody else."""
+    """Response to `AskForTicketKey`. The key is valid only for the instance that requested it."""
 
     NEW_AT: ClassVar[int] = 2
 
     key: TicketKey
     lifetime_s: U32
-    """How long tickets that are sealed with it can be opened."""
+    """For how long the sender can decrypt tickets under this key."""
 
 
 class FoundClient(Value, frozen=True):
-    """A client, for those who may know it by another id."""
+    """Describes a client so that a gateway that knows it under another client ID can recognise it."""
 
     version: RecordVersion
     ike_sa: IkeSpis
     next_message_id: MessageId
-    """Of its gateway's next request on that."""
+    """The message ID of the gateway's next request on that IKE_SA."""
     peer: Annotated[
         tuple[Annotated[bytes, Meta(min_length=_PEER_KEY_BYTES, max_length=_PEER_KEY_BYTES)], ...],
         Meta(max_length=PEER_KEYS_MAX),
     ]
-    """Digests of its identities with each network behind it."""
+    """One digest of the client's identities for each network behind it."""
 
 
 class TellOfFound(Value, frozen=True, tag=92):
-    """Owner to all others, where there are no copies: I found these with my IKE daemon when I began anew. One
-    that you have too has gone on since. Repeated until acknowledged."""
+    """Owner to all gateways, in a mesh without replicas: clients that the sender found in its IKE daemon
+    after a restart. The receiver checks whether it has one of them too. Repeated until acknowledged."""
 
     NEW_AT: ClassVar[int] = 2
 
@@ -60,7 +60,7 @@ class TellOfFound(Value, frozen=True, tag=92):
 
 
 class AcknowledgeFound(Value, frozen=True, tag=93):
-    """Answer to TellOfFound."""
+    """Response to `TellOfFound`."""
 
     NEW_AT: ClassVar[int] = 2
 

@@ -54,10 +54,10 @@ _NONCE_BYTES = 32
 
 
 class TicketKey(Value, frozen=True):
-    """A key that one gateway gave another, to seal tickets for it."""
+    """A key that one gateway gave another, with which the receiver encrypts tickets for the giver."""
 
     name: Annotated[bytes, Meta(min_length=KEY_NAME_BYTES, max_length=KEY_NAME_BYTES)]
-    """Random: by it the giver finds its key in a ticket."""
+    """A random ID by which the giver finds its slot in a ticket."""
     secret: Secret
 
 

@@ -38,7 +38,7 @@ class IdentityError(PeerError):
 
 
 class Identity(Value, frozen=True):
-    """A gateway's certificate. Genuine means no more than signed by `authority`: see `TrustList`.
+    """A mesh identity: a gateway's certificate. The `TrustList` decides whether its authority is trusted.
 
     Raises:
         ValueError: the texts are not printable, or the identity ends before it begins.
@@ -54,11 +54,11 @@ class Identity(Value, frozen=True):
     site: Place
     zone: Place
     not_before_s: UnixSeconds
-    """When it was issued."""
+    """The time of issue, in Unix seconds."""
     not_after_s: UnixSeconds
     authority: SigningPublic
     signature: Signature
-    """The authority's, over everything before it."""
+    """Made by the authority, over all preceding fields."""
 
     def __post_init__(self) -> None:
         if not all(is_printable(text) for text in (self.mesh, self.name, self.site, self.zone)):
@@ -81,7 +81,7 @@ class Identity(Value, frozen=True):
 
 
 class IdentityRequest(Value, frozen=True):
-    """What a gateway hands to the authority; the signature proves that it has the signing key."""
+    """A gateway's request for a mesh identity. The signature proves possession of the signing key."""
 
     signing_key: SigningPublic
     exchange_key: ExchangePublic

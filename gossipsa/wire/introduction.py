@@ -51,17 +51,17 @@ class IntroductionError(PeerError):
 
 
 class Introduction(Value, frozen=True):
-    """Who somebody says to be."""
+    """The mesh identity and endpoint that a gateway presents at first contact. It authenticates no sender."""
 
     nonce: Annotated[bytes, Meta(min_length=NONCE_BYTES, max_length=NONCE_BYTES)]
-    """Drawn by who asks; an answer repeats it."""
+    """Chosen at random by the requester. The answer repeats it."""
     trust_version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
-    """Of the sender's trust list."""
+    """The version of the sender's trust list."""
     identity: Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)]
     endpoint: Endpoint
-    """Where the sender is reached."""
+    """The sender's mesh address and port."""
     signature: Signature
-    """The sender's, over `endpoint_statement`. To be checked by who is about to use the endpoint."""
+    """Made by the sender, over `endpoint_statement`. Verify it before using the endpoint."""
 
 
 _DECODER: Decoder[Introduction] = Decoder(Introduction)

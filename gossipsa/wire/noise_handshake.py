@@ -38,7 +38,7 @@ _STREAM_BIT = 1 << 63
 
 
 class SentGreeting(Value, frozen=True):
-    """A `Greeting` as it travels."""
+    """The payload of a hello or welcome: the wire form of `Greeting`."""
 
     session_index: Annotated[bytes, Meta(min_length=SESSION_INDEX_BYTES, max_length=SESSION_INDEX_BYTES)]
     boot: SentBoot

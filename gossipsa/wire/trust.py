@@ -75,23 +75,23 @@ _REMEDIES = {
 
 
 class RevokedName(Value, frozen=True):
-    """All identities of one gateway issued up to a moment are taken back; a later one counts again."""
+    """Revokes all mesh identities of one gateway that were issued up to `until_s`. Later ones are valid."""
 
     name: Annotated[GatewayName, Meta(min_length=1, max_length=64)]
     until_s: UnixSeconds
 
 
 class Succession(Value, frozen=True):
-    """An authority says, for whoever trusts it, that another one is as good."""
+    """An authority's signed statement that gateways that trust it may trust its successor too."""
 
     predecessor: SigningPublic
     successor: SigningPublic
     signature: Signature
-    """The predecessor's, over mesh and successor."""
+    """Made by the predecessor, over the mesh name and the successor."""
 
 
 class TrustList(Value, frozen=True):
-    """One version of the list.
+    """One version of the signed list of trusted authorities and revoked mesh identities.
 
     Raises:
         ValueError: something stands in it twice, or a text is not printable.
@@ -101,12 +101,12 @@ class TrustList(Value, frozen=True):
     version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
     authorities: Annotated[tuple[SigningPublic, ...], Meta(min_length=1, max_length=AUTHORITIES_MAX)]
     successions: Annotated[tuple[Succession, ...], Meta(max_length=SUCCESSIONS_MAX)]
-    """The oldest first."""
+    """Ordered from oldest to newest."""
     revoked_serials: Annotated[tuple[Serial, ...], Meta(max_length=REVOKED_MAX)]
     revoked_names: Annotated[tuple[RevokedName, ...], Meta(max_length=REVOKED_MAX)]
     signer: SigningPublic
     signature: Signature
-    """The signer's, over everything before it."""
+    """Made by `signer`, over all preceding fields."""
 
     def __post_init__(self) -> None:
         names = [entry.name for entry in self.revoked_names]

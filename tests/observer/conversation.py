@@ -36,20 +36,21 @@ MESH = "demo"
 _RECORDED_S = 7.0
 _HEAD = """# A recorded conversation
 
-`{gateway}` is a gateway, `{observer}` an [observer](../../examples/observer) that joins. Whoever writes an
-implementation can check it with these packets; [protocol](protocol.md) says what they mean. A test reads
-them, and `python -m tests.observer.conversation` records them anew.
+Use these packets as test vectors for an implementation of the [mesh protocol](protocol.md). They were
+recorded while `{observer}`, an [observer](../../examples/observer), joined the gateway `{gateway}` in a mesh
+named `{mesh}`. A test decodes them with both implementations, and `python -m tests.observer.conversation`
+makes a new recording.
 
-Bytes are hexadecimal; of more than 16 the first eight are shown, and their number. Introductions end with
-zeros, up to 640 bytes, that are left out. The mesh is called `{mesh}`. With these secrets, made for this
-recording and used nowhere else, everything can be opened:
+Each section shows the decoded payload, then the packet in hexadecimal. In the decoded payload, a byte string
+of more than 16 bytes is shortened to its first eight bytes and its length. Introductions are padded with
+zeros to 640 bytes; the padding is not shown. These secrets decrypt all packets, and are used nowhere else:
 
-| secret | |
+| Secret | Value |
 |---|---|
 """
 _NAMES = {
     (1, 5): "introduction", (1, 6): "answer", (2, 1): "hello", (2, 2): "welcome",
-    (2, 3): "sealed datagram", (2, 4): "sealed frame",
+    (2, 3): "encrypted datagram", (2, 4): "encrypted frame",
 }  # fmt: skip
 
 

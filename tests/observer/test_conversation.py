@@ -19,7 +19,7 @@ from tests.observer.conversation import GATEWAY, MESH, OBSERVER, PAGE, Reader, f
 
 def test_page_says_what_the_second_implementation_reads() -> None:
     page = PAGE.read_text()
-    assert render(*parse(page)) == page, "record it anew: python -m tests.observer.conversation"
+    assert render(*parse(page)) == page, "record it again: python -m tests.observer.conversation"
 
 
 def test_daemon_reads_the_same() -> None:

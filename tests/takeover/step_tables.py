@@ -23,11 +23,11 @@ def with_tables(page: str) -> str:
 
 def _joint_rules() -> str:
     rules = re.findall(r"^\s*(J\d+)  (.*)$", joint_rules.__doc__, flags=re.MULTILINE)
-    return "| rule | |\n|---|---|\n" + "".join(f"| {name} | {text} |\n" for name, text in rules)
+    return "| Rule | Statement |\n|---|---|\n" + "".join(f"| {name} | {text} |\n" for name, text in rules)
 
 
 def _table() -> str:
-    lines = ["| state | what happens, and the next state |", "|---|---|"]
+    lines = ["| State | Event → next state |", "|---|---|"]
     for state, events in TRANSITIONS.items():
         following: dict[str, list[str]] = {}
         for event, after in events.items():
