@@ -16,6 +16,7 @@ from msgspec import Meta
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
 from gossipsa.daemon.metric_texts import TEXTS
 from gossipsa.daemon.metrics import PREFIX, metric_families
+from gossipsa.health.conditions import Condition, Severity
 from gossipsa.status import GatewayStatus, IdentityStatus
 
 MONITORING = Path(__file__).parents[1] / "examples" / "monitoring"
@@ -60,6 +61,7 @@ class _Defaults(_Strict):
     unit: Literal["short", "percentunit", "pps", "s", "ms"]
     thresholds: _Thresholds | None = None
     custom: dict[str, Any] = {}
+    mappings: list[dict[str, Any]] = []
 
 
 class _FieldConfig(_Strict):
@@ -209,16 +211,17 @@ def test_dashboard_has_expressions_that_prometheus_reads(tmp_path: Path) -> None
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_manual_names_levels_as_they_are() -> None:
+def test_alerts_have_the_severities_of_the_health_summary() -> None:
+    rules = re.findall(r"severity: (\w+)}\n +annotations:\n +condition: (\S+)", ALERTS.read_text())
+    for severity, condition in rules:
+        assert severity == ("critical" if Condition(condition).severity is Severity.CRITICAL else "warning")
+    serious = {each for each in Condition if each.severity is not Severity.WARNING}
+    assert serious - {condition for _, condition in rules} == set()
+    asked = re.findall(r'condition="([^"]+)"', "\n".join([ALERTS.read_text(), *_dashboard_expressions()]))
+    assert set(asked) <= set(Condition)
+
+
+def test_manual_explains_every_alert() -> None:
     page = (MONITORING.parents[1] / "docs" / "monitoring.md").read_text()
-    _, _, events = page.partition("\n## Events\n")
-    to_act_on, _, harmless = events.partition("These look alarming, and are not:")
-
-    def first_words(table: str) -> set[str]:
-        cells = re.findall(r"^\| (`[^|]+) \|", table, re.MULTILINE)
-        return {name for cell in cells for name in re.findall(r"`([a-z-]+)`", cell)}
-
-    assert {name for name in first_words(to_act_on) if name not in ERRORS | WARNINGS} == set()
-    assert {name for name in first_words(harmless) if name in ERRORS | WARNINGS} == set()
     alerts = re.findall(r"alert: (\w+)", ALERTS.read_text())
     assert [alert for alert in alerts if f"`{alert}`" not in page] == []

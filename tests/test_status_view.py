@@ -1,4 +1,4 @@
-"""What `gossipsa status` says of clients that cannot be moved; names stay names, whatever is in them."""
+"""What `gossipsa status` says about unprotected clients, and that their names cannot control the terminal."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ def immovable_status():
 
 def test_the_summary_counts_by_reason():
     text = shown(immovable_status(), all_clients=False)
-    assert "12 clients cannot be moved: 10 in transport mode (" in text
-    assert "; 2 whose connection other gateways do not have" in text
-    assert "cannot be moved" not in shown(STATUS, all_clients=True)
+    assert "12 clients are unprotected: 10 in transport mode without" in text
+    assert "; 2 whose connection is missing on the standbys" in text
+    assert "are unprotected" not in shown(STATUS, all_clients=True)
 
 
 def test_all_names_gateways_and_reasons_and_texts_stay_texts():

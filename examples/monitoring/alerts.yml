@@ -1,102 +1,222 @@
-# Alert rules for Prometheus. docs/monitoring.md says what to do about each.
+# Alert rules for Prometheus. docs/monitoring.md says what to do about each alert.
+#
+# The rules follow the health summary of `gossipsa status`. The annotation `condition` names the matching
+# reason. Critical conditions have the severity `critical`; all others have the severity `warning`.
 groups:
   - name: gossipsa
     rules:
+      # Critical: clients are without service, or a gateway's clients cannot fail over at all.
+
+      - alert: GossipsaClientsNotServed
+        expr: gossipsa_health_condition{condition="clients-not-served"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          condition: clients-not-served
+          summary: "{{ $labels.instance }} could not take over some clients of a gateway that is down"
+          description: "These clients have no service until they answer or reconnect. `gossipsa doctor` shows why."
+
+      - alert: GossipsaAddressNotServed
+        expr: gossipsa_health_condition{condition="address-not-served"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          condition: address-not-served
+          summary: "{{ $labels.instance }} reports a service address that no gateway holds"
+          description: "Clients cannot reach this address. `gossipsa addresses` and `gossipsa events` show why."
+
+      - alert: GossipsaAlone
+        expr: >
+          sum by (instance) (gossipsa_members{state=~"alive|suspect"}) == 0
+          or max by (instance) (gossipsa_health_condition{condition="no-standby"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          condition: no-standby
+          summary: "{{ $labels.instance }} cannot reach any other gateway"
+          description: "None of its clients can fail over. Run `gossipsa doctor` there."
+
+      - alert: GossipsaGatewayFault
+        expr: gossipsa_health_condition{condition="gateway-fault"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          condition: gateway-fault
+          summary: "A fault on {{ $labels.instance }} prevents failover"
+          description: "The fault is in its configuration, its kernel or charon. `gossipsa doctor` there gives the cause and the remedy."
+
+      - alert: GossipsaNameLost
+        expr: gossipsa_name_lost == 1
+        labels: {severity: critical}
+        annotations:
+          condition: identity-refused
+          summary: "Another host uses the mesh identity of {{ $labels.instance }}"
+          description: "The host was probably cloned. Stop gossipsa on the clone, give the clone its own mesh identity, and restart gossipsa on both."
+
+      - alert: GossipsaIdentityRefused
+        expr: >
+          gossipsa_health_condition{condition="identity-refused"} == 1
+          unless on (instance) gossipsa_name_lost == 1
+        labels: {severity: critical}
+        annotations:
+          condition: identity-refused
+          summary: "{{ $labels.instance }} reports a mesh identity that has expired or was revoked"
+          description: "The gateway with that identity is excluded from the mesh. `gossipsa status` names it."
+
+      - alert: GossipsaIdentityEndsNow
+        expr: min by (gateway) (gossipsa_identity_end_timestamp_seconds) - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          condition: identity-expires-now
+          summary: "The mesh identity of {{ $labels.gateway }} expires in {{ $value | humanizeDuration }}"
+          description: "A gateway whose mesh identity has expired is excluded from the mesh. Run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway."
+
+      - alert: GossipsaAllDown
+        expr: max(up{job="gossipsa"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape gossipsa on any gateway"
+          description: "If gossipsa is not running anywhere, no client can fail over. Run `systemctl status gossipsa` on the gateways."
+
+      # Degraded: a gateway is down, some clients would not fail over, or this could not be checked.
+
       - alert: GossipsaDown
         expr: up{job="gossipsa"} == 0
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
-          summary: "gossipsa on {{ $labels.instance }} gives no metrics"
-          description: "Clients go on with charon. If the gateway dies, its copies may be old: systemctl status gossipsa."
-
-      - alert: GossipsaAlone
-        expr: sum by (instance) (gossipsa_members{state=~"alive|suspect"}) == 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} sees no other gateway"
-          description: "Nobody would take its clients over. `gossipsa doctor` there says why."
+          condition: gateway-down
+          summary: "Prometheus cannot scrape gossipsa on {{ $labels.instance }}"
+          description: "If only gossipsa has stopped, charon still serves the clients, but they are unprotected. Run `systemctl status gossipsa` there."
 
       - alert: GossipsaGatewayFailed
         expr: gossipsa_members{state="failed"} > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} sees {{ $value }} failed gateways"
-          description: "`gossipsa status` names them. A gateway that is gone for good is forgotten after a while."
+          condition: gateway-down
+          summary: "{{ $labels.instance }} sees gateways down: {{ $value }}"
+          description: "`gossipsa status` names them. A gateway that never returns is forgotten after 24 hours by default."
 
-      - alert: GossipsaFindings
-        expr: gossipsa_findings{severity="problem"} > 0
+      - alert: GossipsaFailoverStuck
+        expr: gossipsa_health_condition{condition="failover-in-progress"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} things are wrong on {{ $labels.instance }}"
-          description: "`gossipsa doctor` there names them, each with its remedy."
-
-      - alert: GossipsaNameLost
-        expr: gossipsa_name_lost == 1
-        labels: {severity: critical}
-        annotations:
-          summary: "Another host has the identity of {{ $labels.instance }}"
-          description: "A cloned host, most likely. Stop one of the two, give it an identity of its own, and restart both."
-
-      - alert: GossipsaIdentityEnds
-        expr: min by (gateway) (gossipsa_identity_end_timestamp_seconds) - time() < 30 * 86400
-        labels: {severity: warning}
-        annotations:
-          summary: "The identity of {{ $labels.gateway }} ends in {{ $value | humanizeDuration }}"
-          description: "`gossipsa authority renew` renews all of the mesh. A gateway whose identity has ended is out of it."
-
-      - alert: GossipsaIdentityEndsNow
-        expr: min by (gateway) (gossipsa_identity_end_timestamp_seconds) - time() < 3 * 86400
-        labels: {severity: critical}
-        annotations:
-          summary: "The identity of {{ $labels.gateway }} ends in {{ $value | humanizeDuration }}"
-          description: "`gossipsa authority renew` renews all of the mesh. A gateway whose identity has ended is out of it."
-
-      - alert: GossipsaCopiesMissing
-        expr: gossipsa_short_of_copies_seconds > 120
-        labels: {severity: warning}
-        annotations:
-          summary: "Clients of {{ $labels.instance }} have had too few copies for {{ $value | humanizeDuration }}"
-          description: "Too few gateways that have room and could serve them: `gossipsa status`, `gossipsa doctor`."
+          condition: failover-in-progress
+          summary: "A failover to {{ $labels.instance }} has been in progress for 5 minutes"
+          description: "A failover normally takes seconds. `gossipsa events` shows what delays it."
 
       - alert: GossipsaClientsImmovable
         expr: sum by (instance, reason) (gossipsa_immovable_clients) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} clients of {{ $labels.instance }} could not be moved: {{ $labels.reason }}"
-          description: "They would have to connect anew if their gateway died. `gossipsa status --all` names them."
+          condition: clients-unprotected
+          summary: "Unprotected clients on {{ $labels.instance }}: {{ $value }} ({{ $labels.reason }})"
+          description: "These clients would have to reconnect if their gateway failed. `gossipsa clients --cannot-be-moved` lists them."
+
+      - alert: GossipsaClientsUnprotected
+        expr: >
+          gossipsa_health_condition{condition="clients-unprotected"} == 1
+          unless on (instance) gossipsa_immovable_clients > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          condition: clients-unprotected
+          summary: "{{ $labels.instance }} reports unprotected clients"
+          description: "No standby has a usable copy of them, or gossipsa was stopped on their gateway. `gossipsa status` says which."
+
+      - alert: GossipsaAddressUnprotected
+        expr: gossipsa_health_condition{condition="address-unprotected"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          condition: address-unprotected
+          summary: "{{ $labels.instance }} reports a service address without a standby"
+          description: "The address would not fail over. `gossipsa addresses` lists the standbys of each address."
+
+      - alert: GossipsaVirtualIpConflict
+        expr: gossipsa_health_condition{condition="virtual-ip-conflict"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          condition: virtual-ip-conflict
+          summary: "A client of {{ $labels.instance }} shares its virtual IP with another client"
+          description: "Only one of the two gets traffic. `gossipsa status` there names the address."
+
+      - alert: GossipsaFindings
+        expr: >
+          gossipsa_findings{severity="problem"} > 0
+          unless on (instance) gossipsa_health_condition{condition="gateway-fault"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          condition: check-problem
+          summary: "Problems found by the periodic checks on {{ $labels.instance }}: {{ $value }}"
+          description: "`gossipsa doctor` there lists each problem with its remedy."
+
+      - alert: GossipsaNotChecked
+        expr: gossipsa_health_condition{condition="not-checked"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          condition: not-checked
+          summary: "{{ $labels.instance }} cannot check whether failover would work"
+          description: "`gossipsa doctor` there lists the checks that could not run, and why."
+
+      # Warnings: failover works, but something needs attention.
+
+      - alert: GossipsaIdentityEnds
+        expr: min by (gateway) (gossipsa_identity_end_timestamp_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          condition: identity-expires
+          summary: "The mesh identity of {{ $labels.gateway }} expires in {{ $value | humanizeDuration }}"
+          description: "A gateway whose mesh identity has expired is excluded from the mesh. Run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway."
+
+      - alert: GossipsaCopiesMissing
+        expr: >
+          gossipsa_short_of_copies_seconds > 120
+          unless on (instance) gossipsa_health_condition{condition="few-replicas"} == 0
+        labels: {severity: warning}
+        annotations:
+          condition: few-replicas
+          summary: "Clients of {{ $labels.instance }} have had too few replicas for {{ $value | humanizeDuration }}"
+          description: "Other gateways may be full or unable to take these clients. `gossipsa explain CLIENT` shows the state of each replica."
 
       - alert: GossipsaWayClosed
         expr: sum by (instance, way) (gossipsa_closed_ways) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} reaches {{ $value }} gateways only in part: {{ $labels.way }}"
-          description: "A firewall that lets UDP through and not TCP, or the other way round; or a path with a smaller MTU."
+          condition: path-blocked
+          summary: "UDP or TCP is blocked between {{ $labels.instance }} and another gateway"
+          description: "`gossipsa status` there names the path. Allow UDP and TCP on the mesh port in both directions, and check the path MTU."
 
       - alert: GossipsaFlapping
         expr: gossipsa_members_flapping > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} gateways keep failing and returning, as {{ $labels.instance }} sees it"
-          description: "An unsteady path, or a host with too little processor time."
+          condition: gateway-flapping
+          summary: "{{ $labels.instance }} sees gateways that fail and return repeatedly: {{ $value }}"
+          description: "`gossipsa status` names them. Look for packet loss on the path, or an overloaded host."
+
+      # Recent events, which the health summary does not cover.
 
       - alert: GossipsaTrouble
         expr: >
           sum by (instance, event) (increase(gossipsa_events_total{event=~"address-clash|address-contested|address-failed|client-given-up|client-held|client-lost|clients-left-behind|fence-hit|no-lane|reload-refused|send-failed|state-write-failed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} reported {{ $labels.event }}"
-          description: "`gossipsa events` and the log say more; docs/monitoring.md says what it means."
+          summary: "{{ $labels.instance }} reported the event {{ $labels.event }}"
+          description: "`gossipsa events` shows the details, and docs/reference/events.md explains the event."
 
       - alert: GossipsaRestarts
         expr: changes(process_start_time_seconds{job="gossipsa"}[15m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "gossipsa on {{ $labels.instance }} restarted {{ $value }} times within 15 minutes"
-          description: "journalctl -u gossipsa says why."
+          description: "`journalctl -u gossipsa` there shows why."

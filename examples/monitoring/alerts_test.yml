@@ -2,7 +2,7 @@
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: a healthy mesh alerts of nothing
+  - name: a healthy mesh fires no alert
     interval: 1m
     input_series:
       - {series: 'up{job="gossipsa", instance="a"}', values: "1x60"}
@@ -30,7 +30,7 @@ tests:
       - {eval_time: 50m, alertname: GossipsaTrouble}
       - {eval_time: 50m, alertname: GossipsaRestarts}
 
-  - name: a gateway that finds nobody, with an identity that ends in ten days
+  - name: a gateway that is alone, with a mesh identity that expires in ten days
     interval: 1m
     input_series:
       - {series: 'gossipsa_members{instance="a", state="alive"}', values: "0x10"}
@@ -43,21 +43,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "a sees no other gateway"
-              description: "Nobody would take its clients over. `gossipsa doctor` there says why."
+              condition: no-standby
+              summary: "a cannot reach any other gateway"
+              description: "None of its clients can fail over. Run `gossipsa doctor` there."
       - eval_time: 5m
         alertname: GossipsaIdentityEnds
         exp_alerts:
           - exp_labels: {severity: warning, gateway: a}
             exp_annotations:
-              summary: "The identity of a ends in 10d 0h 0m 0s"
-              description: "`gossipsa authority renew` renews all of the mesh. A gateway whose identity has ended is out of it."
+              condition: identity-expires
+              summary: "The mesh identity of a expires in 10d 0h 0m 0s"
+              description: "A gateway whose mesh identity has expired is excluded from the mesh. Run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway."
       - {eval_time: 5m, alertname: GossipsaIdentityEndsNow}
 
-  - name: troubles
+  - name: faults on gateways of version 0.2.0, which has no health metrics
     interval: 1m
     input_series:
       - {series: 'up{job="gossipsa", instance="a"}', values: "0x30"}
+      - {series: 'up{job="gossipsa", instance="b"}', values: "1x30"}
       - {series: 'gossipsa_members{instance="b", state="failed"}', values: "1x30"}
       - {series: 'gossipsa_findings{instance="b", severity="problem"}', values: "2x30"}
       - {series: 'gossipsa_name_lost{instance="b"}', values: "1x30"}
@@ -77,3 +80,21 @@ tests:
           - {labels: '{alertname="GossipsaClientsImmovable"}', value: 1}
           - {labels: '{alertname="GossipsaWayClosed"}', value: 1}
           - {labels: '{alertname="GossipsaTrouble"}', value: 1}
+
+  - name: one fault fires one alert, and a mesh of two gateways does not lack replicas
+    interval: 1m
+    input_series:
+      - {series: 'gossipsa_findings{instance="a", severity="problem"}', values: "1x30"}
+      - {series: 'gossipsa_health_condition{instance="a", condition="gateway-fault"}', values: "1x30"}
+      - {series: 'gossipsa_immovable_clients{instance="a", reason="ppk"}', values: "3x30"}
+      - {series: 'gossipsa_health_condition{instance="a", condition="clients-unprotected"}', values: "1x30"}
+      - {series: 'gossipsa_short_of_copies_seconds{instance="a"}', values: "0+60x30"}
+      - {series: 'gossipsa_health_condition{instance="a", condition="few-replicas"}', values: "0x30"}
+      - {series: 'gossipsa_health_condition{instance="b", condition="clients-not-served"}', values: "1x30"}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="GossipsaGatewayFault", severity="critical"}', value: 1}
+          - {labels: '{alertname="GossipsaClientsImmovable", severity="warning"}', value: 1}
+          - {labels: '{alertname="GossipsaClientsNotServed", severity="critical"}', value: 1}

@@ -1,4 +1,4 @@
-"""What `gossipsa check` says of service addresses."""
+"""What `gossipsa check` reports about service addresses."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ ROAM_EVENTS = "charon.plugins.kernel-netlink.roam_events"
 
 
 def describe_addresses(configuration: Configuration) -> Iterator[str]:
-    """Lines that tell what the configuration means; none without service addresses."""
+    """Describes the configured service addresses; yields nothing if there are none."""
     settings = configuration.gateway.addresses
     if settings.own:
         yield f"service addresses, moved by {configuration.address_means.by}: {_listed(settings.own)}"
     if settings.takes:
-        yield f"takes those of others in {_listed(settings.takes)}"
+        yield f"standby for service addresses in {_listed(settings.takes)}"
 
 
 def address_complaints(configuration: Configuration) -> Iterator[str]:
-    """What would harm clients of service addresses."""
+    """Settings that would harm the clients of service addresses."""
     settings = configuration.gateway.addresses
     if not settings.has_any or configuration.charon is None:
         return
@@ -33,11 +33,15 @@ def address_complaints(configuration: Configuration) -> Iterator[str]:
         return
     if follows:
         yield (
-            f"{ROAM_EVENTS} is not `no`: whenever a service address comes or goes, charon tells its clients "
-            "other addresses, and some are lost"
+            f"{ROAM_EVENTS} is not `no`: whenever a service address is added or removed, charon announces "
+            "other addresses to its clients, and some clients lose their connection. Set it to `no`, and "
+            "restart charon"
         )
     if settings.own and not settings.takes:
-        yield "this gateway takes no service addresses of others: name their network in `[addresses] takes`"
+        yield (
+            "this gateway is not a standby for any other gateway's service address: "
+            "add their networks to `[addresses] takes`"
+        )
 
 
 def _listed(values: tuple[object, ...]) -> str:

@@ -1,4 +1,4 @@
-"""What commands say to people, beside what they print for a file or a pipe."""
+"""Advice for the operator, kept apart from output that may go to a file or a pipe."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import time
 
 
 def advise(*lines: str) -> None:
-    """On standard error: what is printed otherwise may be for a file."""
+    """Prints advice on standard error, because standard output may be redirected."""
     for line in lines:
         print(f"gossipsa: {line}", file=sys.stderr)
 
 
 def date(unix_s: int) -> str:
-    """The day, as ISO 8601 has it."""
+    """The UTC date in ISO 8601 format."""
     return time.strftime("%Y-%m-%d", time.gmtime(unix_s))

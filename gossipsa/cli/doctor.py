@@ -9,29 +9,34 @@ from typing import Any, TypeVar
 import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
-from gossipsa.cli.text_table import alarm, warning
+from gossipsa.cli.text_table import heading
 from gossipsa.config import load_configuration
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.diagnosis.examination import (
     OF_GATEWAY,
     Check,
     Examination,
-    Finding,
     NotChecked,
-    counted,
     not_checked,
     problem,
 )
 from gossipsa.diagnosis.examine import examine
 from gossipsa.diagnosis.firewall_rules import list_firewall
 from gossipsa.diagnosis.mesh_diagnosis import Diagnosis as Diagnosis  # noqa: PLC0414
-from gossipsa.diagnosis.mesh_diagnosis import MeshReports, diagnose_alone, diagnose_mesh
+from gossipsa.diagnosis.mesh_diagnosis import (
+    MeshReports,
+    affects_health,
+    diagnose_alone,
+    diagnose_mesh,
+    gap_reasons,
+)
 from gossipsa.errors import ConfigurationError, GossipsaError
+from gossipsa.health.summary import assess
+from gossipsa.health.terminal_view import render_health
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
 
 T = TypeVar("T")
-_Outcome = TypeVar("_Outcome", Finding, NotChecked)
 
 _RECENT_S = 3_600.0
 _ATTEMPTS = 3
@@ -60,31 +65,27 @@ def _doctor(options: argparse.Namespace) -> None:
     else:
         for line in render(diagnosis):
             print(line)
-    problems = sum(finding.severity == "problem" for finding in diagnosis.findings)
+    problems = any(finding.severity == "problem" for finding in diagnosis.findings)
     is_incomplete = any(each.required for each in diagnosis.not_checked)
     if problems or is_incomplete:
-        summary = f"{counted(problems, 'problem')}, {counted(len(diagnosis.findings) - problems, 'warning')}"
-        raise IllnessError(summary + ("; required checks could not run" if is_incomplete else ""))
+        # The findings above are grouped, so their number would not match what the reader sees.
+        raise IllnessError("doctor found problems" if problems else "required checks could not run")
 
 
 def _diagnose(options: argparse.Namespace) -> Diagnosis:
     try:
         configuration = load_configuration(options.config)
     except ConfigurationError as error:
-        remedy = "correct the file (examples/gossipsa.toml explains each setting), or run `gossipsa init`"
+        remedy = "correct the file (docs/reference/settings.md explains each setting), or run `gossipsa init`"
         others = (check for check in Check if check is not Check.CONFIGURATION)
-        return Diagnosis(
-            gateway="",
-            findings=(problem(Check.CONFIGURATION, str(error), remedy),),
-            not_checked=(not_checked(*others, reason="the configuration cannot be used", required=True),),
-        )
+        findings = (problem(Check.CONFIGURATION, str(error), remedy),)
+        gaps = (not_checked(*others, reason="the configuration cannot be used", required=True),)
+        health = assess(None, findings=findings, unchecked=gap_reasons(gaps, own=""))
+        return Diagnosis(gateway="", findings=findings, not_checked=gaps, health=health)
     try:
         status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
     except DaemonUnreachableError as error:
-        remedy = (
-            "run `systemctl start gossipsa` as root; if it stops again, `journalctl -u gossipsa` says why"
-        )
-        silence = problem(Check.MESH, f"gossipsa does not run: {error}", remedy)
+        silence = problem(Check.MESH, error.cause, error.remedy)
         return diagnose_alone(examine(configuration, is_running=False), silence)
     reports = _ask_mesh(options, status)
     firewall = None if configuration.xfrm is None else list_firewall()
@@ -141,35 +142,34 @@ def read_examinations(answers: dict[str, Any], *, but: str) -> dict[str, Examina
 
 
 def render(diagnosis: Diagnosis) -> Iterator[str]:
-    """The findings with their remedies, the checks that could not run, and the checks that passed."""
-    findings = sorted(diagnosis.findings, key=lambda each: (each.severity, list(Check).index(each.check)))
-    for finding, where in _grouped(findings):
-        style = alarm if finding.severity == "problem" else warning
-        yield style(plain(f"{finding.check.value}: {where}{finding.cause}"))
-        yield plain(f"    {finding.remedy}")
-    yield from _render_gaps(diagnosis.not_checked)
-    if diagnosis.not_tested:
-        yield f"never tested by doctor: {'; '.join(diagnosis.not_tested)}"
-    if only_here := [check for check in diagnosis.healthy_here if check not in diagnosis.healthy]:
-        yield f"nothing wrong on this gateway alone with: {', '.join(only_here)}"
+    """The health summary with its reasons, the checks that passed, and what is left to verify by hand."""
+    unchecked = gap_reasons(diagnosis.not_checked, own=diagnosis.gateway)
+    health = diagnosis.health or assess(None, findings=diagnosis.findings, unchecked=unchecked)
+    yield from render_health(health, with_checks=True)
+    only_here = [check for check in diagnosis.healthy_here if check not in diagnosis.healthy]
+    if diagnosis.healthy or only_here:
+        yield heading("Checks that passed")
     if diagnosis.healthy:
-        yield f"nothing wrong with: {', '.join(diagnosis.healthy)}"
-    if len(diagnosis.compared) > 1:
-        yield f"compared: {', '.join(map(plain, diagnosis.compared))}"
+        names = ", ".join(map(plain, diagnosis.compared)) or "this gateway"
+        yield f"on {names}: {', '.join(diagnosis.healthy)}"
+    if only_here:
+        yield f"on this gateway, but not confirmed for the whole mesh: {', '.join(only_here)}"
+    if gaps := [gap for gap in diagnosis.not_checked if not affects_health(gap)]:
+        yield heading("Checks that did not run, or ran only in part")
+        yield from _render_gaps(gaps)
+    if diagnosis.not_tested:
+        yield heading("doctor sends no test traffic, so verify yourself")
+        yield from (f"- {each}" for each in diagnosis.not_tested)
 
 
-def _grouped(outcomes: Iterable[_Outcome]) -> Iterator[tuple[_Outcome, str]]:
-    """Each distinct outcome once, with a prefix that names its gateways."""
-    gateways: dict[_Outcome, list[str]] = {}
-    for outcome in outcomes:
-        gateways.setdefault(msgspec.structs.replace(outcome, gateway=""), []).append(outcome.gateway)
-    for outcome, names in gateways.items():
-        yield outcome, f"{', '.join(name or 'this gateway' for name in names)}: " if any(names) else ""
-
-
-def _render_gaps(gaps: tuple[NotChecked, ...]) -> Iterator[str]:
-    for gap, where in _grouped(sorted(gaps, key=lambda each: not each.required)):
-        checks = "everything" if set(gap.checks) >= set(OF_GATEWAY) else ", ".join(gap.checks)
-        yield plain(f"{'NOT CHECKED' if gap.required else 'not checked'}: {checks}: {where}{gap.reason}")
+def _render_gaps(gaps: Iterable[NotChecked]) -> Iterator[str]:
+    """Each distinct gap once, with the gateways that it concerns."""
+    gateways: dict[NotChecked, list[str]] = {}
+    for gap in gaps:
+        gateways.setdefault(msgspec.structs.replace(gap, gateway=""), []).append(gap.gateway)
+    for gap, names in gateways.items():
+        checks = "all checks" if set(gap.checks) >= set(OF_GATEWAY) else ", ".join(gap.checks)
+        where = f" on {', '.join(name or 'this gateway' for name in names)}" if any(names) else ""
+        yield plain(f"{checks}{where}: {gap.reason}")
         if gap.remedy:
             yield plain(f"    {gap.remedy}")

@@ -1,4 +1,4 @@
-"""`gossipsa status`."""
+"""`gossipsa status`: this gateway's health summary, its view of the mesh, and its clients."""
 
 from __future__ import annotations
 
@@ -7,36 +7,50 @@ import argparse
 import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
-from gossipsa.cli.status_view import render_status
+from gossipsa.cli.status_view import CLIENTS_SHOWN, render_status
+from gossipsa.health.summary import Health, assess
 from gossipsa.status import GatewayStatus
 
 
+class StatusReport(GatewayStatus, frozen=True, kw_only=True):
+    """What `gossipsa status --json` prints."""
+
+    health: Health
+    """The health summary of this gateway. The command computes it, also for an older daemon."""
+
+
 def add_status(parser: argparse.ArgumentParser) -> None:
+    """Adds the arguments of the command."""
     add_config(parser)
     add_json(parser)
-    parser.add_argument("--all", action="store_true", help="show every client")
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help=f"list every client instead of the first {CLIENTS_SHOWN}, and why any is unprotected",
+    )
     parser.add_argument(
         "--client",
         metavar="TEXT",
-        help="show only clients with this in their identity, id, SPIs, connection or addresses",
+        help="list only the clients whose identity, ID, SPIs, connection name or address contains TEXT",
     )
     parser.set_defaults(command=_status)
 
 
 def _status(options: argparse.Namespace) -> None:
     answer = ask(options.config, "status")
+    health = assess(msgspec.convert(answer, GatewayStatus))
     if options.client is not None:
         answer["clients"] = [client for client in answer["clients"] if is_like(client, options.client)]
     if options.json:
-        print_json(answer)
+        print_json({**answer, "health": health})
         return
     status = msgspec.convert(answer, GatewayStatus)
-    for line in render_status(status, all_clients=options.all or options.client is not None):
+    for line in render_status(status, all_clients=options.all or options.client is not None, health=health):
         print(line)
 
 
 def is_like(client: dict[str, object], text: str) -> bool:
-    """True if one of the names of a client, as the status has it, contains a text, in whatever case."""
+    """True if any name or address of a client in the status contains the text, ignoring case."""
     names = [client.get(key, "") for key in ("identity", "client", "ike_spis", "connection", "remote")]
     addresses = client["virtual_addresses"]
     assert isinstance(addresses, list)

@@ -1,133 +1,123 @@
-"""The status of a gateway as lines for a terminal: first what is wrong, then what there is."""
+"""Formats a gateway's status for a terminal: the health summary first, then the details."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.cli.text_table import alarm, heading, table, warning
-from gossipsa.plain_text import plain
-from gossipsa.replication.obstacles import summarise
+from gossipsa.cli.advice import date
+from gossipsa.cli.text_table import heading, table
+from gossipsa.daemon.version import actual_release
+from gossipsa.health.summary import Health, assess
+from gossipsa.health.terminal_view import render_health
+from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientStatus, GatewayStatus, MemberStatus
+from gossipsa.swim.outputs import Way
 from gossipsa.wire.levels import LEVEL
 
 CLIENTS_SHOWN = 50
-_DAYS_FEW = 30
+_EMPTY = "-"
+_REMARKS = {
+    f"no {Way.DATAGRAMS_OUT.value}": "UDP to it blocked",
+    f"no {Way.DATAGRAMS_IN.value}": "UDP from it blocked",
+    f"no {Way.STREAM.value}": "TCP blocked",
+}
 
 
-def render_status(status: GatewayStatus, *, all_clients: bool) -> Iterator[str]:
-    """Problems, members, copies, clients and events.
+def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | None = None) -> Iterator[str]:
+    """The health summary, this gateway, the other gateways, service addresses, clients and event counts.
 
     Args:
-        all_clients: not only the first CLIENTS_SHOWN.
+        all_clients: list every client, not only the first CLIENTS_SHOWN.
+        health: needed if `status` lists only some of the clients.
     """
-    identity = status.identity
-    days = identity.ends_in_s // 86_400
-    yield (
-        f"gateway {plain(status.name)}  mesh {plain(identity.mesh)}  boot {status.boot[:8]}  "
-        f"identity ends in {days} days  trust list {identity.trust_version}"
-    )
-    yield from _problems(status, all_clients=all_clients)
-    yield heading(f"{len(status.members)} members")
-    yield from members_table(status)
-    yield heading("own clients by acknowledged copies")
-    yield from _copies(status)
+    yield from render_health(health or assess(status))
+    yield heading("This gateway")
+    yield from _this_gateway(status)
+    if status.members:
+        yield heading("Other gateways")
+        yield from members_table(status)
+    if status.addresses:
+        yield heading("Service addresses")
+        yield from _addresses(status)
     if status.clients:
         yield from _clients(status, len(status.clients) if all_clients else CLIENTS_SHOWN)
     if all_clients and any(client.refusals for client in status.clients):
-        yield heading("clients that some gateway could not take over")
+        yield heading("Clients that a standby could not take over")
         yield from refusals_table(status.clients)
     unprotected = [client for client in status.clients if client.unprotected_because] if all_clients else []
     if unprotected:
-        yield heading("unprotected clients")
+        yield heading("Unprotected clients")
         rows = [
             (each.client[:12], each.identity or each.remote, each.unprotected_because) for each in unprotected
         ]
-        yield from table(("client", "identity", "because"), rows)
+        yield from table(("ID", "CLIENT", "REASON"), rows)
     if status.counts:
-        yield heading("events since the start")
-        yield from table(("event", "count"), sorted(status.counts.items()), right="count")
+        yield heading("Events since gossipsa started")
+        yield from table(("EVENT", "COUNT"), sorted(status.counts.items()), right="COUNT")
 
 
-def _problems(status: GatewayStatus, *, all_clients: bool) -> Iterator[str]:
-    """What an operator has to know, or to do."""
+def _this_gateway(status: GatewayStatus) -> Iterator[str]:
     identity = status.identity
-    days = identity.ends_in_s // 86_400
-    if status.name_lost:
-        yield alarm(
-            "name lost: a newer host has this gateway's identity, and this one is out of the mesh until "
-            "gossipsa is restarted here. If the other host is a clone, stop gossipsa there first"
-        )
-    if identity.refusal:
-        yield alarm(
-            f"this gateway's identity does not count any more ({identity.refusal}): the others have expelled "
-            "it. Have the authority issue another one, and restart gossipsa with it"
-        )
-    elif days < _DAYS_FEW:
-        yield alarm(
-            f"the identity ends in {days} days: this gateway is then out of the mesh. Renew the whole mesh: "
-            "`gossipsa authority renew` at the authority, then `gossipsa renew FILE` here, without a restart"
-        )
-    now_s = identity.ends_s - identity.ends_in_s
-    soon = sorted(
-        member.name
-        for member in status.members
-        if member.state != "left" and member.ends_s and member.ends_s - now_s < _DAYS_FEW * 86_400
-    )
-    if soon:
-        yield warning(
-            f"identities end within {_DAYS_FEW} days: {', '.join(soon)}: `gossipsa authority renew`"
-        )
-    if not status.members:
-        yield warning(
-            "no other gateway was found: nobody could take this one's clients over. Look at `mesh.seeds`, "
-            "and whether UDP and TCP pass to the mesh port there and back"
-        )
-    elif not any(member.state in ("alive", "suspect") for member in status.members):
-        yield warning("no other gateway answers: nobody could take this one's clients over")
-    if status.draining:
-        because = f" ({', '.join(status.draining_because)})" if status.draining_because else ""
-        yield warning(f"draining: {status.owned} clients left, {status.moving} on the move{because}")
-    if status.immovable:
-        more = "" if all_clients else " (`gossipsa status --all` names them)"
-        yield warning(summarise(status.immovable) + more)
-    behind = sum(client.nat == "closed" and not client.unprotected_because for client in status.clients)
-    if behind:
-        which = "1 client is behind a NAT" if behind == 1 else f"{behind} clients are behind NATs"
-        yield warning(f"{which} that may keep other gateways out: docs/behind-nat.md")
-    yield from _found(status)
+    places = {"mesh": identity.mesh, "site": identity.site, "zone": identity.zone}
+    where = ", ".join(f"{label} {name}" for label, name in places.items() if name)
+    expires = "expires" if identity.ends_in_s > 0 else "expired"
+    rows = {
+        "Name": f"{status.name} ({where})",
+        "Version": f"{actual_release(status.version) or 'not reported'}, instance {status.boot[:8]}",
+        "Mesh identity": f"{expires} on {date(identity.ends_s)}; trust list version {identity.trust_version}",
+        "Local clients": _local_clients(status),
+        "Standby for": f"{plural(status.roles.get('replica', 0), 'client')} of other gateways",
+    }
+    if status.rehearsal is not None and status.rehearsal.carried:
+        carried = status.rehearsal.carried.items()
+        rows["On failure"] = ", ".join(f"{plural(count, 'client')} to {name}" for name, count in carried)
+    for label, value in rows.items():
+        yield plain(f"{label + ':':<15}{value}")
 
 
-def _found(status: GatewayStatus) -> Iterator[str]:
-    """What the gateway found wrong with itself."""
-    for finding in status.findings:
-        style = alarm if finding.severity == "problem" else warning
-        yield style(plain(f"{finding.check}: {finding.cause}. {finding.remedy}"))
+def _local_clients(status: GatewayStatus) -> str:
+    parts = [
+        f"{count} with {copies} {'replica' if copies == '1' else 'replicas'}"
+        for copies, count in sorted(status.copies.items(), reverse=True)
+    ]
+    return ", ".join(parts) or "none"
+
+
+def _addresses(status: GatewayStatus) -> Iterator[str]:
+    rows = [
+        (each.address, each.holder or _EMPTY, each.home or _EMPTY, ", ".join(each.takers) or _EMPTY)
+        for each in status.addresses
+    ]
+    yield from table(("ADDRESS", "HELD BY", "HOME", "STANDBYS"), rows)
 
 
 def members_table(status: GatewayStatus) -> Iterator[str]:
-    """One line a gateway; this one has neither round-trip time nor silence."""
-    rows = []
-    for member in sorted(status.members, key=lambda member: member.name):
-        is_self = member.name == status.name
-        rows.append(
-            (
-                f"{member.name} (this one)" if is_self else member.name,
-                member.address,
-                ", ".join(state_of(member)),
-                milliseconds(member.round_trip_ms),
-                milliseconds(member.estimate_ms),
-                "" if is_self else f"{member.heard_ms_ago / 1000:.1f} s ago",
-                member.site,
-                member.zone,
-                member.boot[:8],
-            )
+    """One line for each other gateway."""
+    rows = [
+        (
+            member.name,
+            member.address or _EMPTY,
+            ", ".join([member.state, *remarks_of(member)]),
+            milliseconds(member.round_trip_ms) or _EMPTY,
+            milliseconds(member.estimate_ms) or _EMPTY,
+            f"{member.heard_ms_ago / 1000:.1f} s ago",
+            member.site or _EMPTY,
+            member.zone or _EMPTY,
+            member.boot[:8],
         )
-    headings = ("name", "address", "state", "round trip", "estimate", "heard", "site", "zone", "boot")
-    yield from table(headings, rows, right="round trip,estimate,heard")
+        for member in sorted(status.members, key=lambda member: member.name)
+    ]
+    headings = ("NAME", "ADDRESS", "STATE", "RTT", "EST. RTT", "LAST HEARD", "SITE", "ZONE", "INSTANCE")
+    yield from table(headings, rows, right="RTT,EST. RTT,LAST HEARD")
+
+
+def remarks_of(member: MemberStatus) -> list[str]:
+    """The remarks of `state_of`, worded for people."""
+    return [_REMARKS.get(remark, remark) for remark in state_of(member)[1:]]
 
 
 def state_of(member: MemberStatus) -> list[str]:
-    """With what does not pass though the member is alive, and whether it is being emptied."""
+    """A gateway's state, followed by remarks. These words are values in JSON output."""
     remarks = [member.state]
     if member.flapping:
         remarks.append("flapping")
@@ -140,65 +130,44 @@ def state_of(member: MemberStatus) -> list[str]:
 
 
 def milliseconds(duration_ms: float | None) -> str:
-    """As people read it; nothing for None."""
+    """A duration with its unit; empty for None."""
     return "" if duration_ms is None else f"{duration_ms:.1f} ms"
 
 
-def _copies(status: GatewayStatus) -> Iterator[str]:
-    since_s = status.copies_since_s
-    rows = [
-        (f"{copies} copies", count, f"{since_s[copies]:.1f} s" if copies in since_s else "")
-        for copies, count in sorted(status.copies.items())
-    ]
-    yield from table(("copies", "clients", "too few for"), rows or [("none", 0, "")], right="clients")
-
-
 def _clients(status: GatewayStatus, shown: int) -> Iterator[str]:
-    title = f"{len(status.clients)} clients"
-    yield heading(f"{title}, the first {shown}" if len(status.clients) > shown else title)
+    total = len(status.clients)
+    more = f" (the first {shown} of {total}; --all lists every client)" if total > shown else ""
+    yield heading(f"Clients served or replicated here{more}")
     rows = [
         (
             client.client[:12],
-            client.identity,
-            client.role,
-            client.owner,
+            client.identity or _EMPTY,
+            ", ".join(client.virtual_addresses) or _EMPTY,
             client.remote,
-            ", ".join(client.virtual_addresses),
+            client.owner,
+            ", ".join(client.replicas) or _EMPTY,
+            client.role,
             client.children,
-            ", ".join(client.replicas),
-            client.acknowledged if client.role == "owner" else "",
+            {True: "yes", False: "no", None: _EMPTY}[client.nat != "closed" and client.movable],
         )
         for client in status.clients[:shown]
     ]
-    yield from table(
-        (
-            "client",
-            "identity",
-            "role",
-            "owner",
-            "remote",
-            "virtual addresses",
-            "children",
-            "replicas",
-            "acked",
-        ),
-        rows,
-        right="children,acked",
-    )
+    headings = ("ID", "CLIENT", "VIRTUAL IP", "REMOTE ADDRESS", "OWNER", "REPLICAS", "ROLE HERE", "CHILD SAS")
+    yield from table((*headings, "PROTECTED"), rows, right="CHILD SAS")
 
 
 def refusals_table(clients: tuple[ClientStatus, ...]) -> Iterator[str]:
-    """One line for each gateway that could not take a client over."""
+    """One line for each standby that could not take a client over."""
     rows = [
         (
             client.client[:12],
             client.identity or client.remote,
-            client.connection,
-            {True: "by others", False: "no", None: ""}[client.movable],
+            client.connection or _EMPTY,
+            {True: "by another standby", False: "no", None: _EMPTY}[client.movable],
             gateway,
             reason,
         )
         for client in clients
         for gateway, reason in client.refusals.items()
     ]
-    yield from table(("client", "identity", "connection", "can be moved", "not to", "because"), rows)
+    yield from table(("ID", "CLIENT", "CONNECTION", "PROTECTED", "STANDBY", "REASON"), rows)

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
 from gossipsa.daemon.metric_texts import text_of
+from gossipsa.health.conditions import Condition
+from gossipsa.health.summary import State, assess
 from gossipsa.replication.obstacles import Obstacle
 from gossipsa.status import GatewayStatus, MemberStatus
 
@@ -44,7 +46,21 @@ def metric_families(
     """
     members = status.members
     rehearsal = status.rehearsal
+    health = assess(status)
+    conditions = {reason.condition for reason in health.reasons}
     return (
+        _family(
+            "health",
+            "1 for the state that `gossipsa status` reports on this gateway, 0 for the other two.",
+            "state",
+            {state.value: int(state is health.state) for state in State},
+        ),
+        _family(
+            "health_condition",
+            "1 while a condition is among the reasons that `gossipsa status` lists on this gateway.",
+            "condition",
+            {condition.value: int(condition in conditions) for condition in Condition},
+        ),
         # Zeros are said too: nothing can be compared with a value that is not there.
         _family("members", "Gateways of the mesh by state.", "state", _members_by_state(members)),
         _family(

@@ -23,7 +23,9 @@ from gossipsa.diagnosis.examination import (
 )
 from gossipsa.diagnosis.firewall_checks import check_firewall
 from gossipsa.diagnosis.firewall_rules import Hook
-from gossipsa.diagnosis.mesh_checks import check_mesh, check_paths, check_protection, check_upgrade
+from gossipsa.diagnosis.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
+from gossipsa.health.conditions import Reason
+from gossipsa.health.summary import Health, assess, not_checked_reason
 from gossipsa.status import GatewayStatus, Happening
 
 _COMPARED = (
@@ -47,8 +49,9 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     """What `gossipsa doctor --json` prints."""
 
     gateway: str
-    """Empty if the daemon does not answer."""
+    """The gateway on which the command ran; empty if its daemon does not answer."""
     findings: tuple[Finding, ...]
+    """The problems and warnings on all gateways."""
     healthy: tuple[Check, ...] = ()
     """The checks that ran completely, on every live gateway, and found nothing."""
     compared: tuple[str, ...] = ()
@@ -56,8 +59,11 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     healthy_here: tuple[Check, ...] = ()
     """The checks that ran completely on this gateway, and found nothing there."""
     not_checked: tuple[NotChecked, ...] = ()
+    """The checks that could not run."""
     not_tested: tuple[str, ...] = NOT_TESTED
     """What failover also depends on, and `doctor` never tests."""
+    health: Health | None = None
+    """The health summary of the mesh, with the findings as its reasons. The command always prints it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,6 +96,7 @@ def diagnose_alone(own: Examination, why: Finding) -> Diagnosis:
         healthy=tuple(check for check in here if check not in _COMPARED),
         healthy_here=here,
         not_checked=(*own.not_checked, gap),
+        health=assess(None, findings=findings, unchecked=gap_reasons((*own.not_checked, gap), own="")),
     )
 
 
@@ -108,7 +115,7 @@ def diagnose_mesh(
     survey = Survey()
     survey.run(map(Check, own.checked or ()), (*own.findings, *own.not_checked))
     survey.add(_seen_by_daemon(own, reports.examinations.get(name)))
-    survey.run((Check.MESH, Check.CLIENTS), check_mesh(reports.status))
+    survey.run((Check.MESH, Check.CLIENTS), check_refusals(reports.status))
     checked_here = survey.checked
     if own.digest.accepts_first_release:
         survey.add(check_upgrade(reports.status))
@@ -125,7 +132,9 @@ def diagnose_mesh(
         reason = f"the rules of {named(with_charon)} were not listed"
         remedy = "run `gossipsa doctor` on each gateway"
         survey.add([not_checked(Check.FIREWALL, reason=reason, remedy=remedy)])
-    findings = tuple(dict.fromkeys(survey.findings))
+    statuses = [each for other, each in sorted(reports.statuses.items()) if other != name]
+    findings = tuple(dict.fromkeys((*survey.findings, *check_statuses([reports.status, *statuses]))))
+    unchecked = gap_reasons(survey.not_checked, own=name)
     return Diagnosis(
         gateway=name,
         findings=findings,
@@ -135,7 +144,22 @@ def diagnose_mesh(
         ),
         compared=tuple(sorted(digests)),
         not_checked=tuple(dict.fromkeys(survey.not_checked)),
+        health=assess(reports.status, others=statuses, findings=survey.findings, unchecked=unchecked),
     )
+
+
+def affects_health(gap: NotChecked) -> bool:
+    """True if, without these checks, it is not known whether clients would fail over."""
+    return gap.required or Check.CLIENTS in gap.checks
+
+
+def gap_reasons(gaps: Iterable[NotChecked], *, own: str) -> Iterator[Reason]:
+    """The checks that could not run, as far as they keep the mesh from being `healthy`."""
+    for gap in filter(affects_health, gaps):
+        what = "most checks" if len(gap.checks) > len(_COMPARED) else f"the checks of {', '.join(gap.checks)}"
+        check = next((each for each in Check if each.value in gap.checks), Check.MESH)
+        cause = f"{what} could not run: {gap.reason}"
+        yield not_checked_reason(gap.gateway or own, cause, gap.remedy, check=check)
 
 
 def _without_findings(checked: Sequence[str], findings: Iterable[Finding]) -> tuple[Check, ...]:
@@ -166,7 +190,7 @@ def _of_other(name: str, examination: Examination, status: GatewayStatus | None)
     yield from (replace(each, gateway=name) for each in examination.findings)
     yield from (replace(each, gateway=name) for each in examination.not_checked)
     if examination.checked is None:
-        reason = "its release does not report which checks ran, nor the pools of ipsec.conf"
+        reason = "its gossipsa version reports neither which checks ran nor the pools of ipsec.conf"
         yield not_checked(*OF_GATEWAY, Check.CLIENTS, reason=reason, remedy="upgrade it", gateway=name)
     else:
         explained = {
@@ -177,11 +201,9 @@ def _of_other(name: str, examination: Examination, status: GatewayStatus | None)
             yield not_checked(*unexplained, reason="it did not run these checks", gateway=name)
     if status is None:
         yield not_checked(Check.CLIENTS, reason="it did not send its status", required=True, gateway=name)
-    else:
-        yield from check_protection(status, gateway=name)
-        if status.owned and status.rehearsal is None:
-            reason = "it has just started, and has not yet determined which clients are protected"
-            yield not_checked(Check.CLIENTS, reason=reason, remedy="try again in a few seconds", gateway=name)
+    elif status.owned and status.rehearsal is None:
+        reason = "it has just started, and has not yet determined which clients are protected"
+        yield not_checked(Check.CLIENTS, reason=reason, remedy="try again in a few seconds", gateway=name)
 
 
 def _unexamined(reports: MeshReports) -> Iterator[NotChecked]:
@@ -192,10 +214,13 @@ def _unexamined(reports: MeshReports) -> Iterator[NotChecked]:
         yield not_checked(*everything, reason=reason, remedy=there, required=True, gateway=name)
     for name in reports.older:
         yield not_checked(
-            *everything, reason="its release cannot be asked", remedy="upgrade it", gateway=name
+            *everything,
+            reason="its gossipsa version is too old to run checks for another gateway",
+            remedy="upgrade it",
+            gateway=name,
         )
     if reports.not_asked:
-        reason = f"the {reports.not_asked} most distant gateways were not asked"
+        reason = f"the mesh is too large to query fully, so the most distant {reports.not_asked} were skipped"
         yield not_checked(*everything, reason=reason, remedy=there)
 
 

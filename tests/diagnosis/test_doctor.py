@@ -6,11 +6,15 @@ import json
 import os
 from pathlib import Path
 
+import msgspec
 import pytest
 import trio
 
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.cli.commands import EXIT_FAILED, main
+from gossipsa.demo.mesh_authority import MeshAuthority
+from gossipsa.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.health.summary import assess
+from gossipsa.status import GatewayStatus
 from tests.daemon.test_three_gateways import _power_up, until
 
 
@@ -22,11 +26,14 @@ def test_each_problem_comes_with_its_remedy_and_fails_the_command(
     said = capsys.readouterr()
     lines = said.out.splitlines()
     problem = next(
-        index for index, line in enumerate(lines) if line.startswith("PROBLEM: mesh: gossipsa does not run")
+        index
+        for index, line in enumerate(lines)
+        if line.startswith("CRITICAL [mesh]: the daemon is not running")
     )
-    assert lines[problem + 1].startswith("    run `systemctl start gossipsa`")
-    assert lines[-1] == "nothing wrong with: configuration, identity"
-    assert any(line.startswith("not checked: charon, connections, ") for line in lines)
+    assert lines[problem + 1].startswith("    Start it")
+    assert lines[0].startswith("Critical: ")
+    assert "on this gateway: configuration, identity" in lines
+    assert any(line.startswith("charon, connections, ") for line in lines)
 
     assert main(["doctor", "--config", str(files.configuration), "--json"]) == EXIT_FAILED
     answer = json.loads(capsys.readouterr().out)
@@ -37,13 +44,15 @@ def test_broken_configuration_is_a_finding(tmp_path: Path, capsys: pytest.Captur
     file = tmp_path / "gossipsa.toml"
     file.write_text("[gateway\n")
     assert main(["doctor", "--config", str(file)]) == EXIT_FAILED
-    assert capsys.readouterr().out.startswith(f"PROBLEM: configuration: {file}: ")
+    assert capsys.readouterr().out.splitlines()[2].startswith(f"CRITICAL [configuration]: {file}: ")
 
 
 async def test_doctor_compares_the_gateways_of_a_mesh(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    files = write_mesh(tmp_path, count=2, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
+    authority = MeshAuthority("demo", os.urandom, days=365)
+    addresses = LoopbackAddresses(os.urandom)
+    files = write_mesh(tmp_path, count=2, addresses=addresses, draw=os.urandom, authority=authority)
     async with trio.open_nursery() as nursery:
         hosts = [(await nursery.start(_power_up, each, nursery))[0] for each in files]
         for host in hosts:
@@ -52,7 +61,12 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
         async def know_each_other() -> bool:
             return all([list((await host.members()).values()) == ["alive"] for host in hosts])
 
+        async def are_healthy() -> bool:
+            answers = [await host.ask({"op": "status"}) for host in hosts]
+            return all(assess(msgspec.convert(each, GatewayStatus)).state == "healthy" for each in answers)
+
         await until(know_each_other)
+        await until(are_healthy)
         command = ("doctor", "--json", "--config", str(files[0].configuration))
         status = await trio.to_thread.run_sync(main, command)
         nursery.cancel_scope.cancel()
@@ -60,5 +74,5 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
     assert diagnosis["compared"] == [each.name for each in files]
     assert "mesh" in diagnosis["healthy"]
     assert not {"kernel", "charon"} & {*diagnosis["healthy"], *diagnosis["healthy_here"]}
-    assert status == 0
+    assert (status, diagnosis["health"]["state"]) == (0, "healthy")
     assert any("authority end-upgrade" in each["remedy"] for each in diagnosis["findings"])

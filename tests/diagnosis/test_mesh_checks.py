@@ -83,7 +83,10 @@ def test_shorter_packets_at_one_gateway_are_found() -> None:
     here = msgspec.structs.replace(DIGEST, mtu=1500)
     there = msgspec.structs.replace(GatewayDigest(unix_s=NOW_S), mtu=1400)
     (found,) = compare({"a": here, "b": there, "older": GatewayDigest(unix_s=NOW_S)}, own="a")
-    assert (found.gateway, found.cause[:51]) == ("b", "its interface has an MTU of 1400, that of a 1500: l")
+    assert (found.gateway, found.cause[:58]) == (
+        "b",
+        "its interface has an MTU of 1400, compared with 1500 on a:",
+    )
     event = Happening(number=1, ago_s=1.0, event="stream-stuck", own="a", gateway="b")
     (found,) = check_paths([event, event, msgspec.structs.replace(event, event="gateway-alive")])
     assert (found.gateway, found.cause[:13]) == ("a", "the path to b")
@@ -112,14 +115,10 @@ def test_mesh_is_judged_by_the_status() -> None:
     )
     status = msgspec.structs.replace(STATUS, members=(ending, failed), clients=(client, client))
     assert [(finding.gateway, finding.cause) for finding in check_mesh(status)] == [
-        ("b", "the mesh identity expires in 9 days: the mesh excludes a gateway whose identity has expired"),
-        ("b", "is alive, but TCP is blocked"),
-        ("c", "does not answer"),
-        (
-            "b",
-            "cannot take over 2 clients of this gateway: connection 'sales' of charon has no child named "
-            "'net'",
-        ),
+        ("b", "is up, but TCP between a and b is blocked"),
+        ("c", "down or unreachable"),
+        ("b", "the mesh identity expires in 9 days; the mesh then excludes the gateway"),
+        ("b", "cannot take over 2 clients of a: connection 'sales' of charon has no child named 'net'"),
     ]
     (alone,) = check_mesh(msgspec.structs.replace(STATUS, members=()))
     assert alone.severity == "problem"

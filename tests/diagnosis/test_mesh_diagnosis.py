@@ -31,7 +31,8 @@ def diagnosed(
     their_status: GatewayStatus = STATUS,
     daemon: Examination = HERE,
 ) -> Diagnosis:
-    reports = MeshReports(status=status, examinations={"a": daemon, "b": there}, statuses={"b": their_status})
+    statuses = {"b": replace(their_status, name="b", members=(replace(ALIVE, name="a"),))}
+    reports = MeshReports(status=status, examinations={"a": daemon, "b": there}, statuses=statuses)
     return diagnose_mesh(HERE, reports, firewall=((), ()))
 
 
@@ -50,7 +51,7 @@ def test_check_that_another_gateway_skipped_is_fine_only_here() -> None:
     gap = not_checked(Check.CLOCK, reason="adjtimex was refused")
     diagnosis = diagnosed(replace(THERE, checked=tuple({*OF_GATEWAY} - {Check.CLOCK}), not_checked=(gap,)))
     assert Check.CLOCK in {*diagnosis.healthy_here} - {*diagnosis.healthy}
-    assert "not checked: clock: b: adjtimex was refused" in render(diagnosis)
+    assert "clock on b: adjtimex was refused" in render(diagnosis)
 
 
 def test_older_release_cannot_say_what_it_checked() -> None:
@@ -88,7 +89,12 @@ def test_unprotected_clients_are_a_problem_on_any_gateway() -> None:
         ("b", "pools")
     ]
     cut_off = replace(ALIVE, closed=("datagrams to it", "datagrams from it", "stream"))
-    assert problems(diagnosed(status=replace(STATUS, members=(cut_off,)))) == [("b", "mesh")]
+    assert problems(diagnosed(status=replace(STATUS, members=(cut_off,)))) == [("", "mesh")]
+
+
+def test_dead_gateway_fails_the_command() -> None:
+    members = (ALIVE, replace(ALIVE, name="c", state="failed"))
+    assert problems(diagnosed(status=replace(STATUS, members=members))) == [("c", "mesh")]
 
 
 def test_daemon_that_cannot_reach_charon_is_a_problem_although_the_command_can() -> None:
