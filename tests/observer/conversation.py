@@ -20,6 +20,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
+
 from examples.observer.form import unpack
 from examples.observer.identity import Keys, prefixed, read_files
 from examples.observer.introductions import INTRODUCTION_BYTES, Endpoint

@@ -1,4 +1,4 @@
-"""Generates the tables of docs/internals/architecture.md: `python -m tests.takeover.step_tables`."""
+"""Generates the tables of docs/internals/failover.md: `python -m tests.takeover.step_tables`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from gossipsa.core import joint_rules
 from gossipsa.takeover.states import TRANSITIONS
 
-PAGE = Path(__file__).parents[2] / "docs" / "internals" / "architecture.md"
+PAGE = Path(__file__).parents[2] / "docs" / "internals" / "failover.md"
 
 
 def with_tables(page: str) -> str:
