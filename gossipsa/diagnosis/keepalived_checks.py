@@ -7,8 +7,7 @@ from collections.abc import Collection, Iterator
 from gossipsa.config import Configuration
 from gossipsa.diagnosis.examination import Check, Outcome, named, not_checked, problem, warning
 from gossipsa.diagnosis.remedies import RUN_INIT
-from gossipsa.host_setup.keepalived import Keepalived
-from gossipsa.host_setup.vrrp_plan import is_moved
+from gossipsa.host_setup.keepalived import Keepalived, is_moved
 from gossipsa.identifiers import IpAddress
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 from pathlib import Path
 
+from gossipsa.config import Configuration
 from gossipsa.diagnosis.interfaces import InterfaceAddress
 from gossipsa.diagnosis.processes import command_lines
 from gossipsa.identifiers import IpAddress
@@ -166,3 +167,9 @@ def _text(file: Path) -> str:
         return file.read_text(errors="replace")
     except OSError:
         return ""
+
+
+def is_moved(address: IpAddress, configuration: Configuration) -> bool:
+    """True for a service address, and for an address that is linked to one."""
+    linked = configuration.address_means.linked.values()
+    return configuration.gateway.addresses.can_hold(address) or any(address in each for each in linked)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.config import Configuration
+from gossipsa.host_setup.keepalived import is_moved
 from gossipsa.host_setup.survey import Survey
 from gossipsa.identifiers import IpAddress
 
@@ -57,12 +58,6 @@ def retirement(survey: Survey, configuration: Configuration) -> Iterator[str]:
             "address on the MASTER within 2 s. If keepalived has other tasks, delete only these addresses "
             "from its configuration and reload it, in the same order."
         )
-
-
-def is_moved(address: IpAddress, configuration: Configuration) -> bool:
-    """True for a service address, and for an address that is linked to one."""
-    linked = configuration.address_means.linked.values()
-    return configuration.gateway.addresses.can_hold(address) or any(address in each for each in linked)
 
 
 def _used_by_clients(survey: Survey) -> list[IpAddress]:
