@@ -251,3 +251,27 @@ def test_flood_of_hellos_over_streams_is_bounded_and_keeps_out_none_by_datagram(
     assert rig.reports["message-refused"] - refused >= 400 - 256
     welcome = rig.feed(DatagramReceived(source=HERE, data=hello.data))
     assert [effect.destination for effect in welcome if isinstance(effect, SendDatagram)] == [HERE]
+
+
+def test_changed_seeds_replace_the_old_ones() -> None:
+    side = Side("a", HERE)
+    side.start(THERE)
+    side.tick(0)
+    side.introductions.set_seeds((THERE, ELSEWHERE, HERE), now_ns=MS)
+    assert [each.destination for each in side.tick(MS)] == [ELSEWHERE]
+    side.introductions.set_seeds((ELSEWHERE,), now_ns=MS)
+    assert [each.destination for each in side.tick(1_000 * MS)] == [ELSEWHERE]
+
+
+def test_remembered_address_that_becomes_a_seed_is_still_contacted_after_joining() -> None:
+    side = Side("a", HERE)
+    side.start(remembered=(THERE,))
+    side.introductions.set_seeds((THERE,), now_ns=0)
+    assert [each.destination for each in side.tick(0, joined=True)] == [THERE]
+
+
+def test_changed_seeds_are_ignored_after_stop() -> None:
+    side = Side("a", HERE)
+    side.introductions.stop()
+    side.introductions.set_seeds((THERE,), now_ns=0)
+    assert side.introductions.next_deadline_ns() is None

@@ -287,7 +287,10 @@ class Gateway:
         self._is_about_clients = True
         match event:
             case inputs.Started():
-                self._start(now_ns)
+                self._start(now_ns, expects_seeds=event.expects_seeds)
+            case inputs.SeedsChanged(configured=configured, resolved=resolved):
+                self._contacts.set_seeds(configured, now_ns=now_ns)
+                self._introductions.set_seeds((*configured, *resolved), now_ns=now_ns)
             case inputs.TrustListGiven(trust_list=data):
                 self._trust.take(data, whence="the operator", now_ns=now_ns)
             case IdentitiesGiven(identities=identities):
@@ -317,14 +320,14 @@ class Gateway:
             case _:
                 self._clients.handle(event, now_ns=now_ns)
 
-    def _start(self, now_ns: int) -> None:
+    def _start(self, now_ns: int, *, expects_seeds: bool) -> None:
         self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
         self._emptying.ike_daemon_stopped(now_ns=now_ns)
         self._trust.start(now_ns=now_ns)
         self._introductions.start(
             seeds=self._settings.seeds, remembered=self._contacts.remembered, now_ns=now_ns
         )
-        self._clients.start(is_alone=self._introductions.is_alone, now_ns=now_ns)
+        self._clients.start(is_alone=self._introductions.is_alone and not expects_seeds, now_ns=now_ns)
         self._membership.take(self._swim.join((), now_ns=now_ns), now_ns=now_ns)
         self._first_contact.tick(now_ns=now_ns)
 

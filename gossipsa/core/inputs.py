@@ -18,6 +18,10 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
 class Started(Input, frozen=True):
     """The driver is ready: join the mesh. Comes once, first."""
 
+    expects_seeds: bool = False
+    """True if DNS names of seeds are still being resolved. The gateway must then not conclude that it is
+    alone, but wait for replicas to return the records of its clients."""
+
 
 class TimerDue(Input, frozen=True):
     """`next_deadline_ns` is reached (or passed: the core sees by how much)."""
@@ -254,6 +258,15 @@ class TrustListGiven(Input, frozen=True):
     """The operator hands over a trust list."""
 
     trust_list: bytes
+
+
+class SeedsChanged(Input, frozen=True):
+    """The complete new list of seeds, after a reload or a DNS lookup."""
+
+    configured: tuple[Endpoint, ...]
+    """The seeds that are configured as addresses."""
+    resolved: tuple[Endpoint, ...] = ()
+    """The addresses of the seeds that are configured as DNS names."""
 
 
 class DrainRequested(Input, frozen=True):

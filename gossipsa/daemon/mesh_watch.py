@@ -1,4 +1,4 @@
-"""Says when this gateway is alone, though it should not be: nobody would take its clients over."""
+"""Reports when this gateway has seeds but reaches no other gateway, which leaves its clients unprotected."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ import trio
 from gossipsa.core.effects import Report
 
 _PATIENCE_S = 30.0
-"""Well above what a start, or the end of a partition, takes."""
+"""Much longer than joining takes, after a start or a partition."""
 
 
 async def watch_mesh(
     others: Callable[[], int],
     *,
-    where: str,
+    where: str | Callable[[], str],
     report: Callable[[Report], None],
     patience_s: float = _PATIENCE_S,
 ) -> None:
@@ -23,7 +23,8 @@ async def watch_mesh(
 
     Args:
         others: how many other gateways are alive.
-        where: whom the operator named to find the mesh by, for the message.
+        where: the seeds, for the message, or a function that returns the current ones. A gateway without
+            seeds is expected to be alone.
     """
     silent_s = trio.current_time()
     is_told = False
@@ -35,5 +36,8 @@ async def watch_mesh(
                 report(Report(event="mesh-reached"))
             is_told = False
         elif not is_told and trio.current_time() - silent_s >= patience_s:
-            report(Report(event="mesh-unreachable", detail=f"no other gateway answers; seeds: {where}"))
-            is_told = True
+            if seeds := where if isinstance(where, str) else where():
+                report(Report(event="mesh-unreachable", detail=f"no other gateway answers; seeds: {seeds}"))
+                is_told = True
+            else:
+                silent_s = trio.current_time()

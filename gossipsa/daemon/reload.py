@@ -1,4 +1,4 @@
-"""Takes up, without a restart, what can be taken up of a changed configuration and its files."""
+"""Reloads the configuration, the trust list and the mesh identity, as far as that needs no restart."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from gossipsa.wire.keyring import Keyring
 
 
 class Reloader:
-    """Reads everything anew when it is asked to, and changes all that it can, or nothing.
+    """Applies a reload. If any file is invalid, nothing changes.
 
     Args:
-        configuration: what the daemon was started with.
-        tell: takes inputs for the core; may wait.
+        configuration: the configuration at startup.
+        tell: passes an input to the core; may block.
     """
 
     def __init__(
@@ -40,14 +40,14 @@ class Reloader:
         tell: Callable[[Input], Awaitable[None]],
     ) -> None:
         self.configuration = configuration
-        """What the daemon goes by."""
+        """The configuration in effect."""
         self._keyring = keyring
         self._log = log
         self._tell = tell
         self._reloaded = trio.Event()
 
     async def reload(self) -> None:
-        """Reports what was taken up, what waits for a restart, or why nothing was changed."""
+        """Reload, and report what was applied, what needs a restart, or why the reload was refused."""
         try:
             wanted, shown, events_file = await trio.to_thread.run_sync(self._read)
         except GossipsaError as error:
@@ -69,15 +69,19 @@ class Reloader:
             await self._tell(TrustListGiven(trust_list=encode(shown.trust)))
             changes.append(f"trust list version {shown.trust.version}")
         elif shown.trust.version > self._keyring.trust.version:
-            waiting.append("a trust list that does not follow from the present one")
+            waiting.append("a trust list that is not a valid successor of the current one")
         if shown.own.renews(self._keyring.own):
             await self._tell(IdentitiesGiven(identities=(shown.identity,)))
-            changes.append("a renewed identity")
+            changes.append("a renewed mesh identity")
         elif shown.own != self._keyring.own and not self._keyring.own.renews(shown.own):
-            waiting.append("another identity")
-        self._log.report(Report(event="reloaded", detail=", ".join(changes) or "nothing new"))
+            waiting.append("a different mesh identity")
+        self._log.report(Report(event="reloaded", detail=", ".join(changes) or "no changes"))
         if waiting:
-            self._log.report(Report(event="restart-needed", detail=f"for {', '.join(waiting)}"))
+            self._log.report(
+                Report(
+                    event="restart-needed", detail=f"run `gossipsa restart` to apply: {', '.join(waiting)}"
+                )
+            )
 
     async def wait(self) -> None:
         """Return after the next reload."""
@@ -88,21 +92,22 @@ class Reloader:
         running = self.configuration
         wanted = load_configuration(running.file)
         if running.finds_ike_addresses and wanted.finds_ike_addresses:
-            # What is found changes without anybody's doing, and is followed already.
+            # Detected addresses are not a setting: `AddressWatch` follows their changes.
             gateway = _with_ike_addresses(wanted.gateway, of=running.gateway)
             wanted = dataclasses.replace(wanted, gateway=gateway)
         shown = wanted.keyring(unix_s=int(time.time()))
         return wanted, shown, open_events_file(wanted.log)
 
     def _taken_up(self, wanted: Configuration) -> Configuration:
-        """What the daemon goes by from now on."""
+        """The running configuration, with the reloadable settings from `wanted`."""
         running = self.configuration
         gateway, public = running.gateway, running.public_ike_addresses
         if not (running.finds_ike_addresses or wanted.finds_ike_addresses):
             gateway, public = _with_ike_addresses(gateway, of=wanted.gateway), wanted.public_ike_addresses
         return dataclasses.replace(
             running,
-            gateway=gateway,
+            gateway=msgspec.structs.replace(gateway, seeds=wanted.gateway.seeds),
+            seed_names=wanted.seed_names,
             public_ike_addresses=public,
             leave_on_stop=wanted.leave_on_stop,
             log=wanted.log,

@@ -1,4 +1,4 @@
-"""One gateway's parts, wired together, from the first input to the farewell."""
+"""Wires the parts of one gateway together, and runs them from startup to shutdown."""
 
 from __future__ import annotations
 
@@ -55,6 +55,7 @@ from gossipsa.daemon.network_guards import NetworkGuards
 from gossipsa.daemon.number_keeper import NumberKeeper
 from gossipsa.daemon.reload import Reloader
 from gossipsa.daemon.run_loop import RunLoop
+from gossipsa.daemon.seed_resolver import SeedResolver
 from gossipsa.daemon.single_frames import SingleFrames
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
@@ -76,18 +77,17 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
 _FAREWELL_S = 0.5
-"""How long a farewell may take to be heard: somebody may be gone himself."""
+"""How long to wait for other gateways to confirm that this one leaves. Some of them may be down."""
 _FINISH_S = 3.0
-"""How long clients that are half installed or half removed may take to be done."""
+"""How long shutdown waits for installations and removals of clients that are in progress."""
 _SEED_BYTES = 16
-_SEEDS_NAMED_MAX = 8
 
 
 class Service:
     """A gateway: its core, and everything around it. Build it with `open_service`.
 
     Attributes:
-        gateway: the core, to be looked at and not to be touched.
+        gateway: the core; callers may only read from it.
     """
 
     def __init__(
@@ -121,6 +121,13 @@ class Service:
             entropy=os.urandom,
             remembered=read_members(configuration.state_directory),
             called_owners=read_called_owners(configuration.state_directory),
+        )
+        self._seeds = SeedResolver(
+            lambda: self._reloader.configuration,
+            reloaded=self._reloader.wait,
+            has_peers=lambda: bool(self.gateway.inspection.live_peers()),
+            tell=self._tell,
+            report=log.report,
         )
         self._is_drained = is_drained(configuration.state_directory)
         self._renewed = read_renewed(configuration.state_directory)
@@ -261,7 +268,8 @@ class Service:
             nursery.start_soon(self._examiner.run)
             nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
-            await inputs.send(Started())
+            await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
+            nursery.start_soon(self._seeds.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))
             if self._renewed:
@@ -272,7 +280,7 @@ class Service:
             leaves = await self._wait_for_end(stop)
             detail = "leaving the mesh" if leaves else ""
             if self._has_successor:
-                detail = "another process takes its place"
+                detail = "a new gossipsa process replaces this one"
             self._log.report(Report(event="daemon-stopping", detail=detail))
             if leaves:
                 self._is_leaving = True
@@ -284,7 +292,7 @@ class Service:
             nursery.cancel_scope.cancel()
 
     async def reload(self) -> None:
-        """Go by the configuration file as it is now, where that needs no restart; the log says more."""
+        """Apply the changes in the configuration file that need no restart, and log the outcome."""
         await self._reloader.reload()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
@@ -299,12 +307,8 @@ class Service:
         return monotonic_ns() - self._looked_ns <= within_s * NS_PER_S
 
     async def _watch_mesh(self) -> None:
-        settings = self._reloader.configuration.gateway
-        seeds = [seed for seed in settings.seeds if seed != settings.mesh_endpoint]
-        if seeds:
-            where = ", ".join(map(str, seeds[:_SEEDS_NAMED_MAX]))
-            others = self.gateway.inspection.live_peers
-            await watch_mesh(lambda: len(others()), where=where, report=self._log.report)
+        others = self.gateway.inspection.live_peers
+        await watch_mesh(lambda: len(others()), where=self._seeds.describe, report=self._log.report)
 
     def _look_at_clock(self) -> int:
         """Asked by the loop between any two inputs of the core."""
@@ -319,7 +323,7 @@ class Service:
         return await self._state.keep_now(request)
 
     async def _wait_for_end(self, stop: trio.Event) -> bool:
-        """Return when it is time; whether to say goodbye."""
+        """Wait for a request to stop. Returns whether the gateway leaves the mesh."""
         async with trio.open_nursery() as nursery:
             for event in (stop, self._leave_wanted):
                 nursery.start_soon(_cancel_after, event, nursery.cancel_scope)
@@ -375,14 +379,15 @@ class Service:
         await self._loop.inputs.send(event)
 
     async def _take_trust(self, trust_list: bytes) -> None:
-        """The operator hands over a trust list. Raises GossipsaError if it cannot be gone by."""
+        """Install a trust list from the operator. Raises GossipsaError if it is not a valid successor."""
         trust, newer = self._keyring.trust, decode_trust_list(trust_list)
         if newer == trust:
             return
         if not trust.accepts(newer):
             raise TrustError(
-                f"version {newer.version} of mesh {newer.mesh} does not follow from "
-                f"version {trust.version} of mesh {trust.mesh}"
+                f"trust list version {newer.version} of mesh {newer.mesh} is not a valid successor of the "
+                f"current version {trust.version} of mesh {trust.mesh}; use the newest list from this "
+                "mesh's authority"
             )
         await self._loop.inputs.send(TrustListGiven(trust_list=trust_list))
 
@@ -397,7 +402,7 @@ class Service:
         )
 
     async def _serve_metrics(self) -> None:
-        """Over HTTP, wherever the configuration says; elsewhere after a reload that says so."""
+        """Serve metrics over HTTP, and move to the new address if a reload changes it."""
         while True:
             listen = self._reloader.configuration.metrics_listen
             async with trio.open_nursery() as nursery:
@@ -444,7 +449,7 @@ async def open_service(
 
     Args:
         more_counts: numbers of kernel and IKE daemon that only grow, for metrics.
-        successor: whom the operator can have take the place of this process.
+        successor: starts the process that replaces this one on `gossipsa restart`.
 
     Raises:
         ConfigurationError: an address cannot be bound, a file cannot be used.

@@ -28,7 +28,9 @@ class MeshAuthority:
         current_protocol_only: refuse the handshake of version 0.1.0.
     """
 
-    def __init__(self, mesh: str, draw: Draw, *, days: int = 1, current_protocol_only: bool = False) -> None:
+    def __init__(
+        self, mesh: str, draw: Draw, *, days: int = 365, current_protocol_only: bool = False
+    ) -> None:
         self._days = days
         self._draw = draw
         self._key = SigningKey.from_seed(draw(SIGNING_KEY_BYTES))

@@ -77,7 +77,7 @@ class LoopbackAddresses:
 
 def write_new_mesh(directory: Path, *, count: int, addresses: GatewayAddresses) -> tuple[GatewayFiles, ...]:
     """Like `write_mesh`, but set up as an operator would set up a new mesh, so that it causes no warnings."""
-    authority = MeshAuthority("demo", os.urandom, days=365, current_protocol_only=True)
+    authority = MeshAuthority("demo", os.urandom, current_protocol_only=True)
     return write_mesh(directory, count=count, addresses=addresses, draw=os.urandom, authority=authority)
 
 
@@ -94,7 +94,7 @@ def write_mesh(
     Args:
         directory: an existing private directory whose path is short enough for Unix sockets (108 bytes).
         draw: source of private keys.
-        authority: by default a new one, whose mesh identities are valid for a day.
+        authority: by default a new one, whose mesh identities are valid for a year.
     """
     gateways = tuple(_place(directory, index, addresses) for index in range(count))
     authority = authority or MeshAuthority("demo", draw)

@@ -25,6 +25,7 @@ from gossipsa.diagnosis.examination import (
     problem,
     warning,
 )
+from gossipsa.diagnosis.frr import check_frr
 from gossipsa.diagnosis.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.diagnosis.host_facts import HostFacts, read_host
 from gossipsa.diagnosis.interfaces import source_address_for, without_route
@@ -32,6 +33,7 @@ from gossipsa.diagnosis.keepalived_checks import check_keepalived
 from gossipsa.diagnosis.pool_checks import check_routes, pools_in_use
 from gossipsa.diagnosis.remedies import RUN_INIT
 from gossipsa.diagnosis.route_checks import INSTALL_ROUTES, check_site_routes
+from gossipsa.diagnosis.seed_checks import check_seed_names
 from gossipsa.diagnosis.swanctl_checks import check_configured_children
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
 from gossipsa.ha_guard.protection import inspect_protection
@@ -64,6 +66,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
     """
     survey = Survey()
     survey.run((Check.CONFIGURATION,), ())
+    if configuration.seed_names:
+        survey.add(trio.run(check_seed_names, configuration))
     accepts_first_release = _examine_identity(configuration, survey)
     host = read_host(
         tries_esp=configuration.xfrm is not None and not is_running,
@@ -77,6 +81,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
+    survey.add(check_frr(configuration))
     service = configuration.gateway.addresses
     digest = GatewayDigest(
         unix_s=time.time(),

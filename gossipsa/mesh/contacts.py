@@ -36,6 +36,15 @@ class Contacts:
         self._kept = self.remembered
         self._remember_ns: int | None = None
 
+    def set_seeds(self, seeds: tuple[Endpoint, ...], *, now_ns: int) -> None:
+        """Replace the seeds that are configured as addresses.
+
+        Members that were found by DNS name are remembered like any other, so a restart works without DNS.
+        """
+        if frozenset(seeds) != self._seeds:
+            self._seeds = frozenset(seeds)
+            self.members_changed(now_ns=now_ns)
+
     def introduced(self, name: GatewayName, source: Endpoint) -> None:
         """An identity was shown from there, by whomever."""
         self._introduced[name] = source

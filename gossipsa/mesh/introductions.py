@@ -106,6 +106,7 @@ class Introductions:
         self._calls: dict[Endpoint, _Call] = {}
         self._by_nonce: dict[bytes, _Call] = {}
         self._shows_trust = True
+        self._is_stopped = False
         self._own_signature = keyring.sign_endpoint(own)
         self._answers = {
             Channel.DATAGRAM: Allowance(per_second=_ANSWERS_PER_SECOND, burst=_ANSWERS_BURST),
@@ -143,8 +144,22 @@ class Introductions:
         for index, (endpoint, kind) in enumerate(wanted.items()):
             self._add(endpoint, kind, now_ns + index // _CALLED_AT_ONCE * _INTERVAL_NS)
 
+    def set_seeds(self, seeds: Iterable[Endpoint], *, now_ns: int) -> None:
+        """Replace the seeds. Unchanged seeds keep their retry interval; new ones are contacted at once."""
+        if self._is_stopped:
+            return
+        wanted = dict.fromkeys(seeds)
+        for call in tuple(self._calls.values()):
+            if call.endpoint in wanted:
+                call.kind = CallKind.SEED
+            elif call.kind is CallKind.SEED:
+                self._end(call)
+        for index, endpoint in enumerate([seed for seed in wanted if seed not in self._calls]):
+            self._add(endpoint, CallKind.SEED, now_ns + index // _CALLED_AT_ONCE * _INTERVAL_NS)
+
     def stop(self) -> None:
-        """Call nobody any more."""
+        """Stop contacting other gateways, for good."""
+        self._is_stopped = True
         self._calls.clear()
         self._by_nonce.clear()
 
@@ -194,14 +209,14 @@ class Introductions:
         introduction = decode_introduction(data)
         channel = Channel.STREAM if source is None else Channel.DATAGRAM
         if not self._answers[channel].take(1, now_ns):
-            whence = "streams" if source is None else str(source)
-            self._outbox.report("introduction-dropped", detail=f"too many at once, from {whence}")
+            whence = "a TCP connection" if source is None else str(source)
+            self._outbox.report("introduction-dropped", detail=f"rate limit exceeded, from {whence}")
             return None
         met = self._keyring.meet(introduction.identity)
         if met is None:
             return None
         if source is None and not is_endpoint_genuine(met.identity, introduction):
-            raise IntroductionError("not signed by the gateway that it shows")
+            raise IntroductionError("the introduction is not signed by the gateway that it names")
         there = introduction.endpoint if source is None else source
         # Also if its authority is unknown to us: it may know better, and tell us. One datagram for one.
         if not (self._shows_trust and self._pass_trust(met, introduction, there, channel)):

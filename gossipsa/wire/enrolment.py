@@ -78,9 +78,9 @@ def decode_gateway_request(data: bytes) -> GatewayRequest:
     try:
         request = _REQUEST_DECODER.decode(data)
     except MessageDecodeError as error:
-        raise EnrolmentError(f"no request for an identity: {error}") from None
+        raise EnrolmentError(f"invalid identity request: {error}") from None
     if not all(is_printable(text) for text in (request.name, request.site, request.zone)):
-        raise EnrolmentError("no request for an identity: name, site and zone must be printable")
+        raise EnrolmentError("invalid identity request: name, site and zone must be printable")
     return request
 
 
@@ -89,7 +89,7 @@ def decode_token(data: bytes) -> Invitation:
     try:
         token = _TOKEN_DECODER.decode(data)
     except MessageDecodeError as error:
-        raise EnrolmentError(f"no token: {error}") from None
+        raise EnrolmentError(f"invalid token: {error}") from None
     return Invitation(
         identity=decode_identity(token.identity),
         trust=decode_trust_list(token.trust_list),

@@ -121,7 +121,10 @@ def test_hangup_reloads_what_can_be_and_says_what_cannot(files: GatewayFiles, su
         until(lambda: "event=restart-needed" in files.log.read_text())
         said = files.log.read_text()
         assert 'event=reloaded detail="gateway.leave_on_stop, log.events_file, metrics.listen"' in said
-        assert 'level=warning event=restart-needed detail="for gateway.capacity"' in said
+        assert (
+            'level=warning event=restart-needed detail="run `gossipsa restart` to apply: gateway.capacity"'
+            in said
+        )
         until(lambda: socket.socket().connect_ex((str(metrics.address), metrics.port)) == 0)
 
         # A bad configuration changes nothing: not even what is right in it.
@@ -175,8 +178,7 @@ def test_healthy_mesh_warns_of_nothing(tmp_path: Path) -> None:
             stack.enter_context(running(files, Supervisor(tmp_path / f"notify-{index}")))
         until(lambda: all(events(files.events).count("gateway-alive") == 2 for files in gateways))
     lines = [line for files in gateways for line in files.log.read_text().splitlines()]
-    # Identities of a demonstration last for a day.
-    warnings = [line for line in lines if "level=info" not in line and "identity-ends-soon" not in line]
+    warnings = [line for line in lines if "level=info" not in line]
     assert warnings == []
 
 

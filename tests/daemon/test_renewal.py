@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 import trio
-
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
+
 from gossipsa.cli.authority_key_file import write_authority_key
 from gossipsa.cli.commands import main
 from gossipsa.key_files import (
@@ -152,4 +152,4 @@ def test_identity_that_is_put_in_place_by_hand_is_taken_up_on_a_hangup(tmp_path:
         assert main(renew) == 0
         test_process.reload(daemon, supervisor)
         test_process.until(lambda: "event=identity-renewed" in files.log.read_text())
-    assert 'event=reloaded detail="a renewed identity"' in files.log.read_text()
+    assert 'event=reloaded detail="a renewed mesh identity"' in files.log.read_text()
