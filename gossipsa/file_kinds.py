@@ -34,7 +34,7 @@ KINDS = {
 _OTHERS = (
     (re.compile(r"\A\s*[A-Za-z0-9+/]{43}=\s*\Z"), KINDS[TextKind.GATEWAY_KEY]),
     (re.compile(r"^-----BEGIN [A-Z0-9 ]+-----", re.MULTILINE), FileKind("a PEM certificate or key")),
-    (re.compile(r"^\[(gateway|mesh|ike|admin)\]", re.MULTILINE), FileKind("a gossipsa configuration file")),
+    (re.compile(r"^ *\[(gateway|mesh|ike|admin)\]", re.MULTILINE), FileKind("a gossipsa configuration file")),
 )
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.cli.advice import date
 from gossipsa.cli.authority_key_file import is_sealed, write_authority_key
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, main
 from gossipsa.key_files import read_identities, read_identity, read_trust_list, trust_list_text
@@ -86,11 +87,11 @@ def test_key_is_sealed_unless_the_operator_says_otherwise(
     assert operator.issue("a", *with_file).name == "a"
     passphrase.write_text("battery staple\n")
     assert operator.type("revoke", "--name", "a", *with_file) == EXIT_CONFIGURATION
-    assert "does not open it" in operator.error
+    assert "wrong passphrase" in operator.error
     assert operator.trust.version == 1
     passphrase.write_text("\n")
     assert operator.type("revoke", "--name", "a", *with_file) == EXIT_CONFIGURATION
-    assert "empty passphrase" in operator.error
+    assert "the passphrase is empty" in operator.error
 
 
 def test_issued_identity_says_what_was_asked_for(operator: Operator) -> None:
@@ -106,7 +107,7 @@ def test_issued_identity_says_what_was_asked_for(operator: Operator) -> None:
     ("arguments", "complaint"),
     [
         (("--name", "a", "--request", "gossipsa-request:AAAA"), "--request: "),
-        (("--name", "a", "--request", "gossipsa-identity:AAAA"), "not with gossipsa-identity:"),
+        (("--name", "a", "--request", "gossipsa-identity:AAAA"), "not an enrolment request"),
         (("--name", "a", "--request", "x", "--days", "0"), "--days is 0, but must be"),
     ],
 )
@@ -150,7 +151,7 @@ def test_rotation_in_two_steps(operator: Operator, tmp_path: Path) -> None:
     assert operator.type("rotate", "--retire", old) == EXIT_FAILED
     assert "cannot retire itself" in operator.error
     assert operator.type("rotate", "--retire", old, key=new_key) == 0
-    assert "these gateways would be expelled by that list: a. " in operator.error
+    assert "the new list would expel a. " in operator.error
     assert [operator.refusal(identity) for identity in (by_old, by_new)] == [Refusal.UNKNOWN_AUTHORITY, None]
     assert first_list.accepts(operator.trust)
     assert operator.type("revoke", "--name", "b") == EXIT_FAILED
@@ -162,16 +163,19 @@ def test_show_prints_what_retire_takes(operator: Operator) -> None:
     gone, there = operator.issue("a"), operator.issue("b")
     assert operator.type("revoke", "--name", "a") == 0
     assert operator.type("show") == 0
-    assert operator.printed.splitlines()[:2] == ["mesh m, version 2", f"trusts {authority}"]
-    assert "revoked a, as issued until" in operator.printed
-    assert f"issued a, serial {gone.serial.hex()}, does not count: revoked" in operator.printed
-    assert f"issued b, serial {there.serial.hex()}, ends 20" in operator.printed
+    lines = [" ".join(line.split()) for line in operator.printed.splitlines()]
+    assert lines[:3] == ["Mesh: m", "Trust list: version 2", f"Authority: {authority}"]
+    assert lines[4].startswith("Revoked name: a (identities issued up to 20")
+    assert lines[-2:] == [
+        f"a {gone.serial.hex()} {date(gone.not_after_s)} revoked",
+        f"b {there.serial.hex()} {date(there.not_after_s)} valid",
+    ]
 
 
 def test_revocation_of_what_was_never_issued_is_refused(operator: Operator) -> None:
     """A stolen key would stay valid, and its owner would think otherwise."""
     amsterdam = operator.issue("amsterdam")
-    for name, complaint in (("Amsterdam", "but for amsterdam: nothing is revoked"), ("rome", "--unlisted")):
+    for name, complaint in (("Amsterdam", "Did you mean amsterdam?"), ("rome", "--unlisted")):
         assert operator.type("revoke", "--name", name) == EXIT_CONFIGURATION
         assert complaint in operator.error
     assert operator.type("revoke", "--serial", "00" * 8) == EXIT_CONFIGURATION
@@ -185,21 +189,21 @@ def test_identities_of_earlier_releases_can_be_revoked_as_before(operator: Opera
     listed = operator.trust_file.with_name("trust.issued")
     listed.unlink()
     assert operator.type("revoke", "--name", "rome") == 0
-    assert "is it spelt so?" in operator.error
+    assert "Check the spelling" in operator.error
     operator.issue("amsterdam")
     assert operator.type("revoke", "--name", "paris") == 0
-    assert "is it spelt so?" in operator.error
+    assert "Check the spelling" in operator.error
     assert operator.type("revoke", "--name", "AMSTERDAM") == EXIT_CONFIGURATION
     listed.write_text(listed.read_text() + "gossipsa-identity:AAAA\n")
     assert operator.type("revoke", "--name", "amsterdam") == 0
-    assert "amsterdam: counts until the gateways have that list" in operator.error
+    assert "of amsterdam is revoked as soon as the gateways have the new list" in operator.error
 
 
 def test_identity_of_another_mesh_is_not_revoked_here(operator: Operator, tmp_path: Path) -> None:
     file = tmp_path / "identity"
     file.write_text(to_text(TextKind.IDENTITY, encode(identity_of("a"))))
     assert operator.type("revoke", "--identity", str(file)) == EXIT_CONFIGURATION
-    assert "is not of the mesh of" in operator.error
+    assert "was not issued by an authority of" in operator.error
 
 
 def test_identity_is_written_to_a_file_only_when_it_is_whole(operator: Operator, tmp_path: Path) -> None:
@@ -207,7 +211,7 @@ def test_identity_is_written_to_a_file_only_when_it_is_whole(operator: Operator,
     request = to_text(TextKind.REQUEST, encode(make_request(keys_of("a"))))
     assert operator.type("issue", "--name", "a", "--request", request, "--out", str(file)) == 0
     assert operator.printed == ""
-    assert "next: put it on the gateway" in operator.error
+    assert f"next: copy {file} to /etc/gossipsa/identity" in operator.error
     before = read_identity(file)
     assert operator.type("issue", "--name", "a", "--request", request[:-9], "--out", str(file)) != 0
     assert "--request: " in operator.error
@@ -265,16 +269,16 @@ def test_dry_run_changes_nothing(operator: Operator) -> None:
 def test_key_that_goes_on_counting_under_another_identity_is_told_of(operator: Operator) -> None:
     first, second = operator.issue("a"), operator.issue("a")
     assert operator.type("revoke", "--serial", first.serial.hex()) == 0
-    assert f"identity {second.serial.hex()} of a is for the same key, and goes on counting" in operator.error
+    assert f"identity {second.serial.hex()} of a has the same key, and stays valid" in operator.error
     assert operator.type("revoke", "--name", "a") == 0
-    assert "goes on counting" not in operator.error
+    assert "stays valid" not in operator.error
 
 
 def test_renewal_is_for_all_that_count_and_keeps_keys_and_places(operator: Operator) -> None:
     former = {name: operator.issue(name, "--site", f"site-{name}") for name in "abc"}
     assert operator.type("revoke", "--name", "c") == 0
     assert operator.type("renew", "--days", "30") == 0
-    assert "revoked, and not renewed: c" in operator.error
+    assert "not renewed, because revoked: c" in operator.error
     renewed = {each.name: each for each in read_identities(operator.trust_file.with_name("trust.renewed"))}
     assert renewed.keys() == {"a", "b"}
     for name, identity in renewed.items():
@@ -282,4 +286,4 @@ def test_renewal_is_for_all_that_count_and_keeps_keys_and_places(operator: Opera
         assert identity.site == f"site-{name}"
         assert operator.refusal(identity) is None
     assert operator.type("renew", "--name", "nobody") == EXIT_CONFIGURATION
-    assert "no identity is known for nobody" in operator.error
+    assert "no identity of nobody is recorded" in operator.error

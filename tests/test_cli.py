@@ -196,17 +196,18 @@ def test_check_says_what_is_right_and_what_is_wrong(config: Path, capsys: pytest
     capsys.readouterr()
     assert main(["check", "--config", str(config)]) == 0
     said = capsys.readouterr()
-    assert "gateway a of mesh m, 1 seeds" in said.out
-    assert "clients reach the IKE daemon at 127.0.0.1\n" in said.out
+    assert "Gateway:           a, in mesh m\n" in said.out
+    assert "Seeds:             127.0.0.1:17946\n" in said.out
+    assert "IKE addresses:     127.0.0.1\n" in said.out
     assert "in 364 days" in said.out or "in 365 days" in said.out
-    assert "trust list: version 1" in said.out
+    assert "Trust list:        version 1" in said.out
     assert said.err == ""
 
 
 def test_check_warns_of_an_identity_that_ends_soon(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
     enrol(config, days="20")
     assert main(["check", "--config", str(config)]) == 0
-    assert "the identity ends soon" in capsys.readouterr().err
+    assert "the mesh identity expires within" in capsys.readouterr().err
 
 
 def test_check_warns_of_kernel_modules_that_use_numbers_twice(
@@ -232,7 +233,7 @@ def test_check_refuses_a_revoked_identity(config: Path, capsys: pytest.CaptureFi
     enrol(config)
     assert main(["authority", "revoke", *authority_files(config.parent), "--name", "a"]) == 0
     assert main(["check", "--config", str(config)]) == EXIT_CONFIGURATION
-    assert "does not count here: revoked" in capsys.readouterr().err
+    assert "is not valid (revoked)" in capsys.readouterr().err
 
 
 def test_run_refuses_a_bad_configuration_with_the_status_that_ends_restarts(
@@ -241,7 +242,7 @@ def test_run_refuses_a_bad_configuration_with_the_status_that_ends_restarts(
     config.write_text(config.read_text() + "colour = 1\n")
 
     assert main(["run", "--config", str(config)]) == EXIT_CONFIGURATION
-    assert "admin.colour: is no setting" in capsys.readouterr().err
+    assert "admin.colour: is not a known setting" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("columns", ["20", "80", "400", None])
@@ -260,13 +261,12 @@ def test_status_shows_members_clients_and_copies_however_narrow_the_terminal(
         "failed",
         "80.2 ms",
         "81.5 ms",
-        "stream",
+        "TCP blocked",
         "berlin",
         "192.0.2.20:7946",
         "older release",
-        "60 clients, the first 50",
-        "1 copies",
-        "12.3 s",
+        "the first 50 of 60",
+        "60 with 1 replica",
         "gateway-failed",
     ):
         assert word in output
@@ -281,7 +281,7 @@ def test_one_client_is_found_by_its_identity(config: Path, capsys: pytest.Captur
         shown = capsys.readouterr().out
         assert main(["status", "--config", str(config), "--json", "--client", "notebook@"]) == 0
         (found,) = json.loads(capsys.readouterr().out)["clients"]
-    assert "1 clients" in shown
+    assert shown.count(" owner ") == 1
     assert "Notebook@example.org" in shown
     assert found["client"] == wanted.client
 
@@ -322,7 +322,9 @@ def test_metrics_and_leave_are_passed_on(config: Path, capsys: pytest.CaptureFix
         assert main(["metrics", "--config", str(config)]) == 0
         assert main(["leave", "--config", str(config)]) == 0
 
-    assert capsys.readouterr().out == "gossipsa_up 1\n"
+    said = capsys.readouterr()
+    assert said.out.startswith("gossipsa_up 1\na is leaving the mesh")
+    assert "60 clients stay connected to this gateway, without failover protection" in said.err
     assert asked == ["leave"]
 
 
@@ -333,7 +335,7 @@ def test_trust_list_is_handed_to_the_daemon(config: Path, capsys: pytest.Capture
         assert main(["trust", trust, "--config", str(config)]) == 0
         assert main(["trust", str(config), "--config", str(config)]) == EXIT_CONFIGURATION
     assert asked == ["trust list version 1"]
-    assert "must begin with gossipsa-trust:" in capsys.readouterr().err
+    assert "is a gossipsa configuration file, not a trust list" in capsys.readouterr().err
 
 
 def test_drain_waits_until_nobody_is_left(
@@ -355,7 +357,10 @@ def test_drain_waits_until_nobody_is_left(
 
     assert asked == ["drain"]
     assert left == []
-    assert capsys.readouterr().out.split("\n") == ["60 clients left", "20 clients left", "0 clients left", ""]
+    assert capsys.readouterr().out.splitlines() == [
+        *(f"Draining a: {count} clients remaining" for count in (60, 20, 0)),
+        "a is drained. Run `gossipsa undrain` to put it back into service.",
+    ]
 
 
 def test_drain_ends_and_names_the_clients_that_do_not_follow(
@@ -369,8 +374,8 @@ def test_drain_ends_and_names_the_clients_that_do_not_follow(
         command = ["drain", "--wait", "--timeout", "0", "--config", str(config)]
         assert main(command) == EXIT_FAILED
     said = capsys.readouterr()
-    assert said.out == "1 clients left\n"
-    assert "no client has left for 0 s. Still here: 1 (10.0.1.2:4500)." in said.err
+    assert said.out == "Draining a: 1 client remaining\n"
+    assert "no client has moved for 0 s. a still serves 1 client (10.0.1.2:4500)." in said.err
     assert "`gossipsa undrain`" in said.err
 
 
@@ -384,8 +389,8 @@ def test_drain_that_is_undone_by_somebody_fails(
 
     assert asked == ["drain", "undrain"]
     complaints = capsys.readouterr().err
-    assert "not being drained" in complaints
-    assert "warning: not kept over a restart of gossipsa yet: disk full" in complaints
+    assert "the drain was cancelled" in complaints
+    assert "warning: applied, but could not be saved, so a restart would undo it: disk full" in complaints
 
 
 def test_status_shows_that_a_gateway_is_being_drained(
@@ -394,7 +399,7 @@ def test_status_shows_that_a_gateway_is_being_drained(
     status = msgspec.structs.replace(STATUS, draining=True, moving=16)
     with daemon_answering(config.parent / "a.sock", status=lambda: status):
         assert main(["status", "--config", str(config)]) == 0
-    assert "draining: 60 clients left, 16 on the move" in capsys.readouterr().out
+    assert "draining: 60 clients left, 16 being moved" in capsys.readouterr().out
 
 
 def test_client_whose_nat_may_keep_its_taker_out_is_named(
@@ -407,9 +412,9 @@ def test_client_whose_nat_may_keep_its_taker_out_is_named(
         for command in (["clients", "alice"], ["clients", "--cannot-be-moved"], ["status"]):
             assert main([*command, "--config", str(config)]) == 0
             said.append(capsys.readouterr().out)
-    assert "yes, if its NAT lets others in" in said[0]
+    assert "only if its NAT allows it" in said[0]
     assert "alice" in said[1]
-    assert "1 client is behind a NAT that may keep other gateways out" in said[2]
+    assert "1 client is unprotected: 1 behind a NAT" in said[2]
 
 
 @pytest.mark.parametrize("command", ["status", "metrics", "leave"])
@@ -417,7 +422,7 @@ def test_without_daemon_the_command_fails(
     config: Path, capsys: pytest.CaptureFixture[str], command: str
 ) -> None:
     assert main([command, "--config", str(config)]) == EXIT_FAILED
-    assert "no gossipsa answers" in capsys.readouterr().err
+    assert "the daemon is not running" in capsys.readouterr().err
 
 
 def test_unknown_command_is_refused(capsys: pytest.CaptureFixture[str]) -> None:

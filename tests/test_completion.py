@@ -25,7 +25,7 @@ zpty -r typed seen '*ready*'
 zpty -w -n typed $'gossipsa auth\t iss\t --req\t'
 zpty -r typed seen '*authority*issue*--request*'
 zpty -w -n typed $'\C-ugossipsa \t'
-zpty -r typed seen '*explain*Say where one client is*'
+zpty -r typed seen '*explain*Show one client*'
 zpty -w -n typed $'\C-ugossipsa trust a-tr\t'
 zpty -r typed seen '*a-trust-list*'
 zpty -d typed

@@ -13,6 +13,7 @@ from gossipsa.cli import join, services
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.config import load_configuration
 from gossipsa.key_files import read_identity
+from gossipsa.seeds import SeedName
 from tests.diagnosis.local_charon import needs_charon, running_charon
 
 CONNECTIONS = """connections {
@@ -72,7 +73,7 @@ def operator(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: py
 def test_two_texts_make_a_member(operator: Operator) -> None:
     token = operator.admit(operator.init("a", "--listen", "192.0.2.1", "--site", "ams1"))
     assert operator.join("a", token) == 0
-    assert operator.printed.startswith("a of mesh m, until ")
+    assert operator.printed.startswith("Installed the identity of a in mesh m. It expires on ")
     token = operator.admit(operator.init("b", "--listen", "[2001:db8::2]:7000"), "--zone", "z")
     assert operator.join("b", token) == 0
 
@@ -84,6 +85,46 @@ def test_two_texts_make_a_member(operator: Operator) -> None:
         own = configuration.keyring(unix_s=read_identity(configuration.identity_file).not_before_s).own
         assert (own.name, own.site, own.zone) == (name, *place)
         assert stat.S_IMODE(configuration.private_key_file.stat().st_mode) == 0o600
+
+
+def test_seed_may_be_a_dns_name(operator: Operator) -> None:
+    token = operator.admit(operator.init("a", "--listen", "192.0.2.1"), "--seed", "vpn1.example.net")
+    assert operator.join("a", token) == 0
+    assert load_configuration(operator.config("a")).seed_names == (SeedName("vpn1.example.net", 7946),)
+    assert operator.type("check", "--config", operator.config("a")) == 0
+    assert "vpn1.example.net:7946" in operator.printed
+
+
+def test_wrong_kind_of_file_is_named_by_every_command_that_takes_a_file(operator: Operator) -> None:
+    request = operator.init("a", "--listen", "192.0.2.1")
+    token = operator.admit(request)
+    assert operator.join("a", token) == 0
+    config, directory = operator.config("a"), operator.directory
+    (directory / "request").write_text(request)
+    (directory / "token").write_text(token)
+    files = {
+        "an enrolment request": directory / "request",
+        "a join token": directory / "token",
+        "a trust list": directory / "trust",
+        "a mesh identity": config.with_name("identity"),
+        "a gateway's private key": config.with_name("private.key"),
+        "an authority's private key": directory / "authority.key",
+        "a gossipsa configuration file": config,
+    }
+    commands = {
+        "an enrolment request": ("authority", "admit", *operator.authority),
+        "a join token": ("join", "--no-start", "--config", config),
+        "a trust list": ("trust", "--config", config),
+        "a mesh identity": ("renew", "--config", config),
+    }
+    for wanted, command in commands.items():
+        for kind, file in files.items():
+            if kind != wanted:
+                assert operator.type(*command, file) == EXIT_CONFIGURATION
+                assert f"{file}: is {kind}" in operator.said
+                assert f", not {wanted}. " in operator.said
+                assert file.read_text()[-30:].strip() not in operator.said
+    assert "the complete file that `gossipsa authority renew` wrote" in operator.said
 
 
 def test_repeated_run_changes_nothing(operator: Operator) -> None:
@@ -150,7 +191,7 @@ def test_half_written_files_are_replaced(operator: Operator) -> None:
 def test_half_a_token_is_refused_with_the_remedy(operator: Operator) -> None:
     token = operator.admit(operator.init("a", "--listen", "192.0.2.1"))
     assert operator.join("a", token[:300]) == EXIT_CONFIGURATION
-    assert "copy again, whole, what `gossipsa authority admit` printed" in operator.said
+    assert "Use the complete token that `gossipsa authority admit` printed" in operator.said
 
 
 def test_join_starts_the_services(
@@ -166,7 +207,7 @@ def test_join_starts_the_services(
     monkeypatch.setattr(services, "_RUNNING", tmp_path)
     monkeypatch.setattr(join, "ask_summary", lambda config: {"members": []})
     assert operator.type("join", "--config", operator.config("a"), token) == 0
-    assert operator.printed.endswith("\nthe first gateway of its mesh")
+    assert operator.printed.endswith("This is the first gateway of the mesh.")
     assert called.read_text().splitlines()[1:4] == [
         "enable gossipsa.socket gossipsa.service",
         "start gossipsa.socket",

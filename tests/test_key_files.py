@@ -74,7 +74,7 @@ def test_identity_and_trust_list_are_read_as_they_are_written(tmp_path: Path) ->
     identity, file = identity_of("a"), tmp_path / "file"
     file.write_text(to_text(TextKind.IDENTITY, encode(identity)) + "\n")
     assert read_identity(file) == identity
-    with pytest.raises(ConfigurationError, match="gossipsa-trust:, not with gossipsa-identity:"):
+    with pytest.raises(ConfigurationError, match="is a mesh identity .*, not a trust list"):
         read_trust_list(file)
     file.write_bytes(trust_list_text(encode(TRUST)))
     assert read_trust_list(file) == TRUST
@@ -106,19 +106,21 @@ def test_files_are_read_as_editors_and_shells_save_them(tmp_path: Path, encoding
 def test_message_names_file_cause_and_remedy(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.write_text("")
-    with pytest.raises(ConfigurationError, match=r"file: is empty; copy again, whole, what `gossipsa auth"):
+    with pytest.raises(
+        ConfigurationError, match=r"file: is empty\. Use the complete identity from `gossipsa"
+    ):
         read_identity(file)
     text = to_text(TextKind.IDENTITY, encode(identity_of("a")))
     file.write_text(text.swapcase())
-    with pytest.raises(ConfigurationError, match="copy again, whole"):
+    with pytest.raises(ConfigurationError, match="Use the complete identity"):
         read_identity(file)
     file.write_text(text.replace("identity:", "identity-2:"))
-    with pytest.raises(ConfigurationError, match=r"file: is gossipsa-identity of format 2.* install the rel"):
+    with pytest.raises(ConfigurationError, match=r"file: is gossipsa-identity of format 2.* install the ver"):
         read_identity(file)
-    with pytest.raises(ConfigurationError, match="make a key with `gossipsa genkey`"):
+    with pytest.raises(ConfigurationError, match="create a key with `gossipsa genkey`"):
         read_gateway_keys(_key_file(tmp_path, KEY[:-4]))
     file.write_bytes(b"A" * (1 << 20))
-    with pytest.raises(ConfigurationError, match="that is another file"):
+    with pytest.raises(ConfigurationError, match="too many for this kind of file"):
         read_trust_list(file)
 
 
@@ -129,7 +131,9 @@ def test_key_of_another_user_is_warned_of(tmp_path: Path, caplog: pytest.LogCapt
     assert not caplog.messages
     os.chown(file, 12345, -1)
     assert read_gateway_keys(file) == GatewayKeys.from_seed(SEED)
-    assert caplog.messages == [f"{file}: belongs to user 12345, who can read the key: chown 0"]
+    assert caplog.messages == [
+        f"{file}: belongs to user 12345, who can read the key. Give it to this user with `chown 0`"
+    ]
 
 
 def test_replaced_file_has_its_old_content_until_the_new_one_is_complete(tmp_path: Path) -> None:
@@ -150,9 +154,9 @@ def test_authority_key_is_sealed_under_its_passphrase(tmp_path: Path) -> None:
     assert KEY[:20] not in file.read_text()
     assert SEED not in base64.b64decode(file.read_text().partition(":")[2])
     assert read_authority_key(file, passphrase=b"correct horse") == SigningKey.from_seed(SEED)
-    with pytest.raises(ConfigurationError, match="does not open it"):
+    with pytest.raises(ConfigurationError, match="wrong passphrase"):
         read_authority_key(file, passphrase=b"battery staple")
-    with pytest.raises(ConfigurationError, match="needs its passphrase"):
+    with pytest.raises(ConfigurationError, match="no passphrase was given"):
         read_authority_key(file, passphrase=None)
 
 

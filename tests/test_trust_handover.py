@@ -52,27 +52,32 @@ def test_list_that_would_expel_whom_nobody_revoked_is_not_handed_over() -> None:
         own=new,
         version=BOTH.version,
     )
-    with pytest.raises(ExpulsionError, match=r"would expel 2 of 4 gateways: b, c\."):
+    with pytest.raises(ExpulsionError, match=r"would expel 2 of 4 gateways \(b, c\)"):
         _hand(RETIRING, status)
     said, handed = _hand(RETIRING, status, force=True)
-    assert (said[1], handed) == ("it expels b, c", 1)
+    assert (said[1], handed) == ("It expels b, c.", 1)
 
 
 def test_revoked_gateways_go_and_are_named() -> None:
     trust = revoke(TRUST, AUTHORITY, names=("b",), serials=(identity_of("a").serial,), now_s=NOW_S)
     status = _status(_member(identity_of("b")), _member(identity_of("c")), own=identity_of("a"), version=1)
     said, handed = _hand(trust, status)
-    assert said[1:] == ["it expels a, b", "a is this gateway: it needs a new identity, and a restart with it"]
+    assert said[1:] == [
+        "It expels a, b.",
+        "a is this gateway. To rejoin the mesh, it needs a new identity and a restart.",
+    ]
     assert handed == 1
     said, handed = _hand(trust, status, dry_run=True)
-    assert said[1] == "dry run: it expels a, b"
+    assert said[1] == "It would expel a, b."
     assert handed == 0
 
 
 def test_list_that_is_there_already_changes_nothing() -> None:
     status = _status(own=identity_of("a"), version=RETIRING.version)
-    assert _hand(RETIRING, status)[0] == [f"a has version {RETIRING.version} already"]
-    assert "would refuse version 1" in _hand(TRUST, status, dry_run=True)[0][0]
+    assert _hand(RETIRING, status)[0] == [
+        f"a already has trust list version {RETIRING.version}. Nothing was changed."
+    ]
+    assert "which is newer than version 1" in _hand(TRUST, status, dry_run=True)[0][0]
 
 
 def test_daemon_of_an_earlier_release_gets_the_list_as_before() -> None:

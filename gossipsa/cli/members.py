@@ -21,9 +21,9 @@ _OLDEST_VERSION = "0.1.0"
 _REMARKS = {
     "this one": "this gateway",
     "older release": "older version",
-    "no datagrams to it": "UDP to it is blocked",
-    "no datagrams from it": "UDP from it is blocked",
-    "no stream": "TCP is blocked",
+    "no datagrams to it": "UDP to it blocked",
+    "no datagrams from it": "UDP from it blocked",
+    "no stream": "TCP blocked",
 }
 """Wording for the table. The keys are values of `--json`, and must not change."""
 
@@ -45,18 +45,18 @@ def _members(options: argparse.Namespace) -> None:
     rows = [
         (
             member["name"],
-            member["address"],
             member["state"],
+            member["address"],
+            milliseconds(member["round_trip_ms"]),
             member["version"],
             member["clients"],
-            milliseconds(member["round_trip_ms"]),
             member["site"],
             member["zone"],
             ", ".join(_REMARKS.get(remark, remark) for remark in member["remarks"]),
         )
         for member in members
     ]
-    headings = ("NAME", "ADDRESS", "STATE", "VERSION", "CLIENTS", "RTT", "SITE", "ZONE", "NOTES")
+    headings = ("NAME", "STATE", "ADDRESS", "RTT", "VERSION", "CLIENTS", "SITE", "ZONE", "NOTES")
     print_table(headings, rows, right="CLIENTS,RTT")
     for line in answers.gaps():
         print(line, file=sys.stderr)

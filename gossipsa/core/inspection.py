@@ -218,6 +218,7 @@ class Inspection:
             rehearsal=self._rehearsal,
             address_clashes=self._clients.address_clashes,
             addresses=self._clients.service_addresses.statuses(now_ns=now_ns),
+            address=str(self._swim.endpoint),
         )
 
     def _unprotected(self) -> dict[str, int]:

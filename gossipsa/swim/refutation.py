@@ -19,6 +19,7 @@ replace another, and are said again.
 from __future__ import annotations
 
 from enum import Enum
+from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -85,6 +86,10 @@ class OwnClaim:
     @property
     def metadata(self) -> bytes:
         return self._update.metadata
+
+    @property
+    def endpoint(self) -> Endpoint:
+        return Endpoint(ip_address(self._update.address), self._update.port)
 
     def update(self) -> Update:
         """Our words, complete."""

@@ -126,6 +126,11 @@ class Swim:
         return self._name
 
     @property
+    def endpoint(self) -> Endpoint:
+        """The address and port that this gateway advertises to the others."""
+        return self._own.endpoint
+
+    @property
     def metadata(self) -> bytes:
         """What we say of ourselves."""
         return self._own.metadata

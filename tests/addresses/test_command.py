@@ -86,20 +86,20 @@ def daemon(tmp_path):
 def test_list_shows_who_holds_each_address_and_who_is_next(daemon, capsys):
     assert main(["addresses", *daemon[0]]) == 0
     lines = [line.split() for line in capsys.readouterr().out.splitlines()]
-    assert lines[1] == ["198.51.100.1", "a", "2", "h", "home", "a", "b,", "c", "3"]
-    assert lines[2] == ["198.51.100.2", "b", "5", "s", "taken", "b", "a"]
+    assert lines[1] == ["198.51.100.1", "a", "2", "h", "home", "gateway", "a", "b,", "c", "3"]
+    assert lines[2] == ["198.51.100.2", "b", "5", "s", "failover", "b", "a", "-"]
 
 
 def test_move_goes_to_the_first_taker_and_waits_for_it(daemon, capsys):
     assert main(["addresses", "move", "198.51.100.1", *daemon[0]]) == 0
     assert daemon[1] == [("198.51.100.1", "move", "b")]
-    assert capsys.readouterr().out.endswith("198.51.100.1 is at b\n")
+    assert capsys.readouterr().out.endswith("Moved 198.51.100.1 to b.\n")
 
 
 def test_move_that_would_lose_clients_needs_to_be_forced(daemon, capsys):
     move = ["addresses", "move", "198.51.100.1", "--to", "c", *daemon[0]]
     assert main(move) == 1
-    assert "1 clients would have to connect anew" in capsys.readouterr().err
+    assert "1 client would have to reconnect" in capsys.readouterr().err
     assert daemon[1] == []
     assert main([*move, "--force"]) == 0
 
@@ -107,10 +107,10 @@ def test_move_that_would_lose_clients_needs_to_be_forced(daemon, capsys):
 @pytest.mark.parametrize(
     ("words", "reason"),
     [
-        (["move"], "which address?"),
-        (["pin", "198.51.100.9"], "no service address"),
+        (["move"], "needs a service address"),
+        (["pin", "198.51.100.9"], "is not a service address"),
         (["pin", "198.51.100.2"], "held by b"),
-        (["rehearse", "198.51.100.1", "--to", "d"], "d cannot take"),
+        (["rehearse", "198.51.100.1", "--to", "d"], "d is not a standby"),
     ],
 )
 def test_what_cannot_be_done_is_refused_with_its_reason(daemon, capsys, words, reason):
@@ -121,6 +121,6 @@ def test_what_cannot_be_done_is_refused_with_its_reason(daemon, capsys, words, r
 
 def test_pin_and_rehearse(daemon, capsys):
     assert main(["addresses", "rehearse", "198.51.100.1", *daemon[0]]) == 0
-    assert "would go to b with 3 of 3 clients" in capsys.readouterr().out
+    assert "would move to b with 3 of its 3 clients" in capsys.readouterr().out
     assert main(["addresses", "pin", "198.51.100.1", *daemon[0]]) == 0
     assert daemon[1] == [("198.51.100.1", "pin", "")]

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 import trio
-
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
+
 from gossipsa.cli.authority_key_file import write_authority_key
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.key_files import read_trust_list
@@ -58,7 +58,7 @@ async def test_mesh_outlives_its_authority(tmp_path: Path, capsys: pytest.Captur
     list_file.write_bytes(trust.read_bytes())
     hand = ("trust", list_file, "--config", files[0].configuration)
     names = [each.name for each in files]
-    nobody = "it expels nobody who is in the mesh now\n"
+    nobody = "It expels no current member.\n"
 
     async with trio.open_nursery() as nursery:
         hosts = [(await nursery.start(_power_up, each, nursery))[0] for each in files]
@@ -71,16 +71,18 @@ async def test_mesh_outlives_its_authority(tmp_path: Path, capsys: pytest.Captur
         assert (await operator.type(*rotate, *successor))[0] == 0
         status, printed, _ = await operator.type(*hand)
         assert status == 0
-        assert printed == f"version 2 takes the place of 1 on {names[0]}, and spreads from there\n{nobody}"
+        assert (
+            printed == f"Installed trust list version 2 (was 1) on {names[0]}, which passes it on.\n{nobody}"
+        )
         await until(lambda: _agree(hosts, version=2))
 
         retire = ("--key", new_key, "--retire", to_text(TextKind.AUTHORITY, old.public))
         assert (await operator.type(*rotate, *retire))[0] == 0
         status, _, complaint = await operator.type(*hand)
         assert status == EXIT_FAILED
-        assert f"would expel 2 of 2 gateways: {', '.join(names)}. " in complaint
+        assert f"would expel 2 of 2 gateways ({', '.join(names)})" in complaint
         _, printed, _ = await operator.type(*hand, "--dry-run", "--force")
-        assert f"dry run: it expels {', '.join(names)}" in printed
+        assert f"It would expel {', '.join(names)}" in printed
         assert await _agree(hosts, version=2)
 
         # Of two identities of one second the first one counts.

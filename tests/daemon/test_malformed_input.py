@@ -293,7 +293,7 @@ def test_gateway_cannot_report_events_under_another_name(gateways: Gateways) -> 
 def test_invalid_answer_is_left_out_with_a_note(gateways: Gateways, answer: bytes) -> None:
     gateways.change = lambda *_: msgspec.Raw(answer)
     output = gateways.run("events")
-    assert f"warning: invalid answer from {gateways.faulty}: it is left out" in output
+    assert f"warning: invalid answer from {gateways.faulty}: it was ignored" in output
     assert f"{gateways.asked.files.name}: " in output
 
 

@@ -60,7 +60,7 @@ class TestByCommand:
         assert findings["pinned_after_restart"] == [findings["listed"]["address"]]
 
     def test_a_rehearsal_says_what_the_move_does(self, findings: Findings) -> None:
-        assert f"would go to {findings['third']} with 2 of 2 clients" in findings["rehearsed"]
+        assert f"would move to {findings['third']} with 2 of its 2 clients" in findings["rehearsed"]
         assert findings["holders_after_rehearsal"] == [findings["taker"]]
-        assert findings["moved"].endswith(f"is at {findings['third']}\n")
+        assert findings["moved"].endswith(f" to {findings['third']}.\n")
         assert findings["holders"] == [findings["third"]]

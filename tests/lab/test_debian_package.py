@@ -95,4 +95,4 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
     ):
         assert line in said, done.stdout + done.stderr
     assert [line for line in said if line.startswith("left behind")] == []
-    assert any("gateway amsterdam of mesh example" in line for line in said)
+    assert any("amsterdam, in mesh example" in line for line in said)

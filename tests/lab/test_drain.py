@@ -20,7 +20,7 @@ def findings(run_scenario: RunScenario) -> Findings:
 def test_every_client_moves_by_its_own_answer(findings: Findings) -> None:
     drain = findings["drain"]
     assert drain["status"] == 0, drain["said"]
-    assert drain["said"][-1] == "0 clients left"
+    assert drain["said"][-1].startswith("a is drained.")
     assert drain["all_moved"]
     assert len(drain["moves"]) == len(findings["clients"]) == 10
     assert [move["client"] for move in drain["moves"] if move["taker"] is None] == []

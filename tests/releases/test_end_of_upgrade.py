@@ -23,7 +23,7 @@ def test_list_that_ends_the_upgrade_waits_for_the_last_gateway(
     assert (trust.version, trust.has_ended(OLDEST_LEVEL)) == (2, True)
     assert main(["authority", "end-upgrade"]) != 0
     assert main(["authority", "show"]) == 0
-    assert "gateways of the first release are refused" in capsys.readouterr().out
+    assert "gossipsa 0.1.0: refused" in capsys.readouterr().out
 
     members = (
         KnownMember(name="new", state="alive", level=2),
@@ -35,7 +35,7 @@ def test_list_that_ends_the_upgrade_waits_for_the_last_gateway(
     def hand() -> None:
         handed.append(trust.version)
 
-    with pytest.raises(ExpulsionError, match="are not upgraded: old"):
+    with pytest.raises(ExpulsionError, match="still runs on old"):
         hand_over(trust, mesh, hand, dry_run=False, force=False)
     hand_over(trust, msgspec.structs.replace(mesh, members=members[:1]), hand, dry_run=False, force=False)
     assert handed == [2]

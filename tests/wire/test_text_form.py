@@ -63,12 +63,12 @@ def test_text_is_read_as_people_pass_it_on(text: str) -> None:
     ("text", "complaint"),
     [
         ("\n", "is empty"),
-        (f"Here you are:\n\n{IDENTITY}", "stands in line 3: remove what is before it"),
-        (_wrapped(IDENTITY, "\n> "), "line 2, character 1: does not belong there"),
-        (f"{IDENTITY}\n{IDENTITY}", "line 2: another text begins"),
-        (f"{IDENTITY}\nRegards", "line 2: goes on after its end"),
-        (_wrapped(IDENTITY)[:150], "line 4: ends too early"),
-        ("gossipsa-identity-2:AAAA", "is gossipsa-identity of format 2, but this release of gossipsa reads"),
+        (f"Here you are:\n\n{IDENTITY}", "is in line 3: remove the text before it"),
+        (_wrapped(IDENTITY, "\n> "), "line 2, character 1: invalid character"),
+        (f"{IDENTITY}\n{IDENTITY}", "line 2: a second text begins"),
+        (f"{IDENTITY}\nRegards", "line 2: unexpected text after the end"),
+        (_wrapped(IDENTITY)[:150], "line 4: the text is truncated"),
+        ("gossipsa-identity-2:AAAA", "is gossipsa-identity of format 2, but this version of gossipsa reads"),
     ],
 )
 def test_what_is_wrong_is_named_with_its_line(text: str, complaint: str) -> None:
@@ -84,7 +84,7 @@ def test_bare_text_is_read_or_refused(text: str) -> None:
 
 def test_bare_text_is_not_one_that_says_what_it_is() -> None:
     assert from_bare_text("AAEC\r\n AwQF\r\n") == bytes(range(6))
-    with pytest.raises(TextFormError, match="begins with gossipsa-identity:, which belongs elsewhere"):
+    with pytest.raises(TextFormError, match="begins with gossipsa-identity:, so it is not a gateway"):
         from_bare_text(IDENTITY)
     with pytest.raises(LaterFormatError, match="gossipsa-private-key of format 2"):
         from_bare_text("gossipsa-private-key-2:AAAA")
