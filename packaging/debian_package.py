@@ -1,17 +1,22 @@
-"""Makes the Debian packages of this checkout, `gossipsa` for gateways and `gossipsa-client` for clients:
+"""Builds the Debian packages of this checkout, `gossipsa` for gateways and `gossipsa-client` for clients:
 
     python packaging/debian_package.py [--system debian13] [--out DIRECTORY]
 
-Debian's own packages of trio, msgspec and pyroute2 are older than gossipsa needs, in Debian 12 and 13 alike.
-So the package has its Python packages with it, under /usr/lib/gossipsa, where nobody else sees them. Some are
-compiled for one version of Python: each release of Debian has a package of its own, made on any machine.
+Debian 12 and 13 have older versions of trio, msgspec and pyroute2 than gossipsa needs, so the packages bundle
+their Python dependencies in the private directory /usr/lib/gossipsa. Some of these are compiled for one
+version of Python, so each Debian release has its own package. Any Debian host can build all of them.
+
+DEBFULLNAME and DEBEMAIL set the maintainer.
 """
 
 from __future__ import annotations
 
 import argparse
 import gzip
+import hashlib
+import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -19,6 +24,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from debian_documents import changelog, copyright_text, maintainer
 from manual_pages import completions, manual_pages
 
 from gossipsa import __version__
@@ -27,6 +33,7 @@ REPOSITORY = Path(__file__).resolve().parents[1]
 SKELETON = Path(__file__).with_name("debian")
 PRIVATE = "usr/lib/gossipsa"
 DOCS = "usr/share/doc/gossipsa"
+OVERRIDES = "usr/share/lintian/overrides"
 UNITS = "usr/lib/systemd/system"
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -37,7 +44,7 @@ class System(NamedTuple):
     suffix: str
     python: tuple[int, int]
     platforms: tuple[str, ...]
-    """Of wheels that its libc runs."""
+    """The platform tags of the wheels that its libc can run."""
 
 
 SYSTEMS = {
@@ -51,11 +58,12 @@ def main() -> None:
     parser.add_argument("--system", choices=SYSTEMS, default=_own_system())
     parser.add_argument("--out", type=Path, default=REPOSITORY / "out")
     options = parser.parse_args()
+    os.umask(0o022)
     print(*build(options.system, options.out), sep="\n")
 
 
 def build(name: str, out: Path) -> tuple[Path, ...]:
-    """Make the packages for a release of Debian, and return where they are."""
+    """Build the packages for one Debian release, and return their paths."""
     system = SYSTEMS[name]
     version = f"{__version__}~{system.suffix}"
     machine = platform.machine()
@@ -64,10 +72,12 @@ def build(name: str, out: Path) -> tuple[Path, ...]:
         root = Path(directory, "root")
         root.mkdir(mode=0o755)
         _install_python_packages(root / PRIVATE, system, machine, Path(directory))
+        _strip_libraries(root / PRIVATE)
         _place_files(root)
         out.mkdir(parents=True, exist_ok=True)
 
         def pack(package: str, scripts: str) -> Path:
+            _write_documents(root, package, version)
             _write_control(root, SKELETON / scripts, system, version=version, architecture=architecture)
             file = out / f"{package}_{version}_{architecture}.deb"
             _run("dpkg-deb", "--root-owner-group", "-Zgzip", "--build", str(root), str(file))
@@ -80,29 +90,44 @@ def build(name: str, out: Path) -> tuple[Path, ...]:
 
 
 def _leave_out_gateway(root: Path) -> None:
-    """A client has one unit, and no files of its own that would have to be rotated."""
+    """Remove what only gateways need: their systemd units and their log rotation."""
     shutil.rmtree(root / "etc/logrotate.d")
     for unit in (root / UNITS).iterdir():
         if unit.name != "gossipsa-client.service":
             unit.unlink()
-    (root / f"{DOCS}-client").symlink_to("gossipsa")
+    for name in (f"{DOCS}/copyright", f"{DOCS}/changelog.gz", f"{OVERRIDES}/gossipsa"):
+        (root / name).unlink()
 
 
 def _install_python_packages(target: Path, system: System, machine: str, temporary: Path) -> None:
     pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
-    # By way of a source distribution: what an earlier build left in the checkout is not in it.
+    # The wheel is built from a source distribution, so leftovers of earlier builds cannot get into it.
     _run(sys.executable, "-m", "build", "--outdir", str(temporary), str(REPOSITORY))
     (wheel,) = temporary.glob("gossipsa-*.whl")
     version = ".".join(map(str, system.python))
     platforms = [f"--platform={each}_{machine}" for each in system.platforms]
     wanted = ["--only-binary=:all:", f"--python-version={version}", "--implementation=cp", *platforms]
     _run(*pip, "install", "--no-compile", "--target", str(target), *wanted, str(wheel))
-    # Programs of the packages; ours is /usr/bin/gossipsa.
+    # The dependencies' scripts are not needed, and the package has its own /usr/bin/gossipsa.
     shutil.rmtree(target / "bin", ignore_errors=True)
+    # This file records the temporary path of the wheel.
+    for origin in target.glob("*.dist-info/direct_url.json"):
+        origin.unlink()
+
+
+def _strip_libraries(directory: Path) -> None:
+    """Remove debugging symbols from the compiled modules, as Debian policy asks."""
+    libraries = sorted(directory.rglob("*.so"))
+    for library in libraries:
+        library.chmod(0o644)
+    if shutil.which("strip") is None:
+        print("warning: the packages keep debugging symbols; install binutils to strip them", file=sys.stderr)
+        return
+    _run("strip", "--strip-unneeded", "--remove-section=.comment", *map(str, libraries))
 
 
 def _place_files(root: Path) -> None:
-    """Put what is not Python where Debian has it."""
+    """Move the manual, the units and the other data files to Debian's locations."""
     docs = root / DOCS
     docs.parent.mkdir(parents=True)
     (root / PRIVATE / "share/doc/gossipsa").rename(docs)
@@ -116,8 +141,17 @@ def _place_files(root: Path) -> None:
     shutil.copytree(SKELETON / "root", root, dirs_exist_ok=True)
     (root / "usr/bin/gossipsa").chmod(0o755)
     (root / "etc/gossipsa").mkdir(parents=True)
-    shutil.copy(REPOSITORY / "LICENSE", docs / "copyright")
     _write_manual(root)
+
+
+def _write_documents(root: Path, package: str, version: str) -> None:
+    """Write the files that carry the package's name: copyright, changelog and lintian overrides."""
+    docs = root / "usr/share/doc" / package
+    docs.mkdir(exist_ok=True)
+    (docs / "copyright").write_text(copyright_text(root, PRIVATE))
+    (docs / "changelog.gz").write_bytes(gzip.compress(changelog(version).encode(), mtime=0))
+    (root / OVERRIDES).mkdir(parents=True, exist_ok=True)
+    shutil.copyfile(SKELETON / f"{package}.lintian-overrides", root / OVERRIDES / package)
 
 
 def _write_manual(root: Path) -> None:
@@ -149,7 +183,15 @@ def _write_control(root: Path, scripts: Path, system: System, *, version: str, a
             next_python=f"{major}.{minor + 1}",
         )
     )
-    (control / "control").write_text(fields)
+    (control / "control").write_text(
+        re.sub(r"(?m)^Maintainer: .*", lambda _: f"Maintainer: {maintainer()}", fields)
+    )
+    sums = (
+        f"{hashlib.md5(file.read_bytes(), usedforsecurity=False).hexdigest()}  {file.relative_to(root)}\n"
+        for file in sorted((root / "usr").rglob("*"))
+        if file.is_file()
+    )
+    (control / "md5sums").write_text("".join(sums))
     kept = sorted(file for file in (root / "etc").rglob("*") if file.is_file())
     (control / "conffiles").write_text("".join(f"/{file.relative_to(root)}\n" for file in kept))
 
