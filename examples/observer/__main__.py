@@ -21,7 +21,7 @@ Joins a mesh of gossipsa gateways as a member that keeps no copies, and shows wh
 terminal, a line for each change elsewhere. It needs the packages msgpack and pynacl, and nothing of gossipsa.
 """
 _EPILOG = """\
-Give it an identity, as every gateway has one:
+Issue a mesh identity for it, as for a gateway:
 
   gossipsa genkey --out observer.key                            prints a request
   gossipsa authority issue --key authority.key --trust trust --name observer --out observer.identity \\
@@ -32,10 +32,10 @@ and run it where the gateways reach it, over UDP and TCP:
   python -m examples.observer --key observer.key --identity observer.identity --trust trust \\
       --listen 192.0.2.50:7946 192.0.2.10:7946 192.0.2.20:7946
 
-It ends with Ctrl+C or SIGTERM, and says goodbye then. It speaks protocol level 2. Gateways of the first
-release (level 1) it knows from the others, and does not speak to them: they stand there without a level, and
-take it for flapping. So let it join when all gateways are upgraded.
-Status: 0 after a goodbye, 1 if its identity is used elsewhere or revoked, 2 if something given is wrong.
+Ctrl-C or SIGTERM makes it leave the mesh. It speaks protocol level 2 only. It lists gateways of version 0.1.0
+(level 1) without a level, but cannot talk to them, and they see it as flapping. Upgrade all gateways first.
+
+Exit status: 0 after leaving, 1 if its mesh identity is revoked or used by another host, 2 for invalid input.
 """
 
 
@@ -65,7 +65,10 @@ def _arguments() -> argparse.Namespace:
         "--listen", type=_endpoint, required=True, metavar="ADDRESS:PORT", help="own address, UDP and TCP"
     )
     parser.add_argument(
-        "--advertise", type=_endpoint, metavar="ADDRESS:PORT", help="where others reach it, if not there"
+        "--advertise",
+        type=_endpoint,
+        metavar="ADDRESS:PORT",
+        help="address at which gateways reach it, behind a NAT",
     )
     parser.add_argument(
         "seeds", type=_endpoint, nargs="+", metavar="SEED", help="address and port of a gateway"

@@ -1,4 +1,4 @@
-"""MessagePack, and what is expected in it: whatever else arrives raises Garbage, and nothing else does."""
+"""MessagePack encoding and validators. Invalid input raises Garbage, and no other exception."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ import msgpack
 
 
 class Garbage(ValueError):  # noqa: N818
-    """Bytes that are not what the protocol says."""
+    """Input that violates the protocol."""
 
 
 Form = Callable[[Any], Any]
-"""Returns a value that has this form, and raises Garbage for any other."""
+"""A validator: returns a valid value, and raises Garbage for any other."""
 
 
 def pack(value: object) -> bytes:
-    """In the shortest form, which is the one that is signed."""
+    """Encode a value in its shortest form, which is the form that signatures cover."""
     packed: bytes = msgpack.packb(value, use_bin_type=True)
     return packed
 
@@ -30,7 +30,7 @@ def unpack(data: bytes) -> Any:
 
 
 def blob(least: int, most: int | None = None) -> Form:
-    """So many bytes."""
+    """A validator for `least` to `most` bytes, or exactly `least` if `most` is not given."""
     return _form(lambda value: type(value) is bytes and least <= len(value) <= (most or least), "bytes")
 
 
@@ -39,7 +39,7 @@ def number(most: int = (1 << 64) - 1, *, least: int = 0) -> Form:
 
 
 def text(most: int = 64) -> Form:
-    """A name or a label. What a terminal would obey is no text."""
+    """A validator for a name or label. Control characters are rejected."""
     return _form(lambda value: type(value) is str and len(value) <= most and value.isprintable(), "a text")
 
 
@@ -50,14 +50,14 @@ def flag(value: Any) -> bool:
 
 
 def address(value: Any) -> bytes:
-    """Of IPv4 or IPv6."""
+    """Validate a packed IPv4 or IPv6 address."""
     if type(value) is not bytes or len(value) not in (4, 16):
         raise Garbage("an address is expected")
     return value
 
 
 def array(form: Form, most: int) -> Form:
-    """Up to so many values of one form."""
+    """A validator for an array of at most `most` values of one form."""
 
     def read(value: Any) -> list[Any]:
         if type(value) is not list or len(value) > most:
@@ -68,7 +68,7 @@ def array(form: Form, most: int) -> Form:
 
 
 def fields(*forms: Form, defaults: tuple[Any, ...] = ()) -> Form:
-    """A value of several fields. The last ones may be missing; more than are known are skipped."""
+    """A validator for a struct. Missing trailing fields get `defaults`; extra fields are ignored."""
 
     def read(value: Any) -> list[Any]:
         if type(value) is not list or len(value) < len(forms) - len(defaults):

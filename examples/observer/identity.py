@@ -1,4 +1,4 @@
-"""Who is who: keys, identities that an authority signed, the trust list, and their files."""
+"""Keys, mesh identities and trust lists, and the files that hold them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _CLOCK_TOLERANCE_S = 300
 
 
 class Keys:
-    """The two keys of a gateway, out of the one secret that its file holds."""
+    """A member's signing key and key-exchange key, both derived from the secret in its key file."""
 
     def __init__(self, seed: bytes) -> None:
         self._signing = SigningKey(_derive(seed, b"gossipsa ed25519"))
@@ -57,7 +57,7 @@ def is_signed(key: bytes, domain: bytes, statement: bytes, signature: bytes) -> 
 
 
 class Identity(NamedTuple):
-    """What an authority says of a gateway."""
+    """A gateway's mesh identity, signed by an authority."""
 
     mesh: str
     name: str
@@ -73,7 +73,7 @@ class Identity(NamedTuple):
 
 
 class Trust(NamedTuple):
-    """Whom the mesh trusts, and whom no longer."""
+    """A trust list: the mesh's authorities and its revocations."""
 
     mesh: str
     version: int
@@ -99,7 +99,7 @@ class Trust(NamedTuple):
         return name == identity.name and isinstance(until_s, int) and identity.not_before_s <= until_s
 
     def gives_way_to(self, newer: Trust) -> bool:
-        """True if that list takes the place of this one."""
+        """True if `newer` is a valid successor of this list."""
         followed = set(self.authorities)
         for predecessor, successor, signature in newer.successions:
             said = pack([self.mesh, successor])
@@ -109,14 +109,14 @@ class Trust(NamedTuple):
 
 
 def read_identity(data: bytes) -> Identity:
-    """Raises Garbage if it is none, or not signed by the authority that it names."""
+    """Decode a mesh identity. Raises Garbage unless the authority that it names has signed it."""
     identity = Identity(*_IDENTITY(unpack(data)))
     _check(data, identity, IDENTITY, identity.authority)
     return identity
 
 
 def read_trust(data: bytes) -> Trust:
-    """Raises Garbage if it is none, or not signed by an authority that stands in it."""
+    """Decode a trust list. Raises Garbage unless one of its authorities has signed it."""
     trust = Trust(*_TRUST(unpack(data)))
     if trust.signer not in trust.authorities:
         raise Garbage("a trust list that trusts its signer is expected")
@@ -125,7 +125,7 @@ def read_trust(data: bytes) -> Trust:
 
 
 def _check(data: bytes, signed: Identity | Trust, domain: bytes, signer: bytes) -> None:
-    """The statement is the value itself, with zeros for the signature."""
+    """Verify a signature. It covers the encoded value with the signature field set to zeros."""
     if pack(signed) != data:
         raise Garbage("not in its shortest form")
     if not is_signed(signer, domain, pack((*signed[:-1], bytes(64))), signed.signature):
@@ -133,7 +133,7 @@ def _check(data: bytes, signed: Identity | Trust, domain: bytes, signer: bytes) 
 
 
 class Acquaintances:
-    """The identities that we know, and what we go by."""
+    """The observer's own credentials, its trust list, and the mesh identities that it has seen."""
 
     def __init__(self, keys: Keys, identity: bytes, trust: bytes) -> None:
         """Raises Garbage if key, identity and trust list do not belong together."""
@@ -157,7 +157,7 @@ class Acquaintances:
         return self._known[name][0]
 
     def hint(self, identity: Identity) -> bytes:
-        """By which the sender of a hello is found."""
+        """The short hash that identifies the sender of a hello."""
         said = prefixed(identity.mesh) + prefixed(identity.name) + identity.exchange_key
         return hashlib.blake2b(said, digest_size=8, person=b"gossipsa hint").digest()
 
@@ -165,7 +165,7 @@ class Acquaintances:
         return self._by_hint.get(hint)
 
     def meet(self, encoded: bytes) -> Identity | None:
-        """Somebody shows an identity: None if it does not count. Raises Garbage."""
+        """Verify and remember a mesh identity. Returns None if it is not trusted. Raises Garbage."""
         if encoded == self.encoded:
             return self.own
         identity = read_identity(encoded)
@@ -181,7 +181,7 @@ class Acquaintances:
         return identity
 
     def renew(self, encoded: bytes) -> bool:
-        """An identity was issued anew. True if it is ours, and we go by it from now on. Raises Garbage."""
+        """Handle a renewed mesh identity. True if it replaced the observer's own. Raises Garbage."""
         newer = read_identity(encoded)
         if newer.name != self.own.name:
             self.meet(encoded)
@@ -192,7 +192,7 @@ class Acquaintances:
         return self.encoded == encoded and is_ours
 
     def follow(self, encoded: bytes) -> list[str]:
-        """Go by this trust list if it follows from ours. Returns whom it takes back. Raises Garbage."""
+        """Adopt a trust list if it succeeds ours, and return the revoked members. Raises Garbage."""
         newer = read_trust(encoded)
         if not self.trust.gives_way_to(newer):
             return []
@@ -204,13 +204,13 @@ class Acquaintances:
 
 
 def prefixed(label: str) -> bytes:
-    """The page's `text(x)`."""
+    """A string with a length prefix: `text(x)` in the protocol specification."""
     encoded = label.encode()
     return len(encoded).to_bytes(2, "big") + encoded
 
 
 def read_files(key: Path, identity: Path, trust: Path) -> Acquaintances:
-    """The files of a gateway. Raises Garbage, or OSError."""
+    """Read the private key, the mesh identity and the trust list. Raises Garbage or OSError."""
     with key.open("rb") as opened:
         if stat.S_IMODE(os.fstat(opened.fileno()).st_mode) & 0o077:
             raise Garbage(f"{key}: others than its owner have rights on it: chmod 600")
@@ -224,7 +224,7 @@ def read_files(key: Path, identity: Path, trust: Path) -> Acquaintances:
 
 
 def _read(file: Path, kind: str) -> bytes:
-    """One line, `kind:base64`."""
+    """Decode a file that holds one line of the form `kind:base64`."""
     word, _, encoded = file.read_text(errors="replace").strip().partition(":")
     try:
         if word == kind:

@@ -1,4 +1,4 @@
-"""First contact: whoever has no more than an address shows its identity there, and is shown another one."""
+"""First contact: two members that know only an address exchange their mesh identities."""
 
 from __future__ import annotations
 
@@ -38,13 +38,13 @@ class Endpoint(NamedTuple):
 
 
 class Met(NamedTuple):
-    """Somebody showed an identity."""
+    """A member that presented a trusted mesh identity."""
 
     name: str
     place: Endpoint
     way: int
     is_seed: bool
-    """True if it answered at an address that the operator named."""
+    """True if it answered at the address of a seed."""
 
 
 @dataclass
@@ -58,7 +58,7 @@ class _Call:
 
 
 class Introductions:
-    """Calls the seeds until who answers there is a member, and answers those who call.
+    """Contacts each seed until its gateway is a live member, and answers introductions from others.
 
     Args:
         put: sends a packet to an address, as DATAGRAM or FRAME.
@@ -75,12 +75,12 @@ class Introductions:
         self._calls = {seed: _Call(draw(8), is_seed=True) for seed in seeds if seed != own}
 
     def call(self, place: Endpoint) -> None:
-        """Somebody there does not know us."""
+        """Start introducing the observer to a gateway that does not know its identity."""
         if len(self._calls) < _CALLS_MAX:
             self._calls.setdefault(place, _Call(self._draw(8), is_seed=False))
 
     def tick(self, is_live: Callable[[str], bool], now_s: float) -> None:
-        """Call whom it is time to call."""
+        """Send the introductions that are due."""
         for place, call in tuple(self._calls.items()):
             if now_s < call.due_s:
                 continue
@@ -97,7 +97,7 @@ class Introductions:
                 del self._calls[place]
 
     def hear(self, packet: bytes, source: Endpoint | None) -> Met | None:
-        """Take in an introduction, and answer it, or an answer. None if it does not count. Raises Garbage."""
+        """Handle an introduction or an answer. Returns None if the sender is untrusted. Raises Garbage."""
         length = int.from_bytes(packet[2:4], "big")
         if len(packet) != INTRODUCTION_BYTES or any(packet[4 + length :]):
             raise Garbage("an introduction of another length")

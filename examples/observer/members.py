@@ -1,4 +1,4 @@
-"""What is believed of the other members, and by whose signed words."""
+"""The member table, which changes only on signed statements."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BUCKETS = 32
 WITNESSES_MIN = 2
 MEMBERS_MAX = 1024
 FORGET_S = 86_400
-"""How long the dead and the departed are remembered, by everybody."""
+"""How long every member remembers those that have died or left."""
 
 _TESTIMONY = fields(text(), blob(64))
 _UPDATE = fields(
@@ -43,7 +43,7 @@ class Update(NamedTuple):
 
     @property
     def is_complete(self) -> bool:
-        """True if the member's own signed words are in it."""
+        """True if the update includes the member's own signed entry."""
         return len(self.address) in (4, 16) and len(self.signature) == 64
 
     @property
@@ -73,13 +73,13 @@ class Member:
     """One other member."""
 
     words: Update
-    """The last ones of its own: complete, and without what others say."""
+    """The member's latest signed entry, without accusations."""
     state: int
     since_s: float
     witnesses: dict[str, bytes] = field(default_factory=dict)
-    """Who found it silent, with their signatures."""
+    """The members that suspect it, with their signatures."""
     round_trip_s: float | None = None
-    """None until this boot of it has answered us."""
+    """None until this instance of the member has answered a ping."""
 
     @property
     def is_live(self) -> bool:
@@ -90,7 +90,7 @@ class Member:
         return self.words.incarnation, self.words.boot
 
     def claim(self, now_s: float, *, is_complete: bool = True) -> Update:
-        """What we tell others of it."""
+        """The update that describes this member to others."""
         age_s = 0 if self.is_live else int(now_s - self.since_s)
         if self.state in (State.ALIVE, State.LEFT):
             return self.words._replace(age_s=age_s)
@@ -100,7 +100,7 @@ class Member:
 
 
 class Members:
-    """The table of all others."""
+    """The table of all other members."""
 
     def __init__(self, acquaintances: Acquaintances) -> None:
         self._acquaintances = acquaintances
@@ -122,11 +122,11 @@ class Members:
                 self.forget(name)
 
     def live(self, *, least: int = State.SUSPECT) -> list[str]:
-        """Names of those that are no worse than this."""
+        """The names of the members whose state is `least` or better."""
         return [name for name, member in self._members.items() if member.state <= least]
 
     def hear(self, claim: Update, now_s: float) -> bool:
-        """Take in a claim. True if it changed anything, and so is news. Raises Garbage if it is forged."""
+        """Apply an update, and return whether it changed the table. Raises Garbage if it is forged."""
         known = self._members.get(claim.member)
         version = (claim.incarnation, claim.boot)
         if known is None or version > known.version:
@@ -136,7 +136,7 @@ class Members:
             if not self._speaks(claim):
                 return False
             heard = self._adopt(claim, known, now_s)
-            # Nobody is buried, of whom we never heard, without two witnesses.
+            # An unknown member is recorded as dead only with two valid witnesses.
             if claim.state == State.FAILED and not self._weigh(heard, claim, now_s) and known is None:
                 self.forget(claim.member)
                 return False
@@ -151,7 +151,7 @@ class Members:
         return claim.accuses and known.is_live and self._weigh(known, claim, now_s)
 
     def testify(self, member: Member, now_s: float) -> bool:
-        """We found it silent ourselves. True if that is news."""
+        """Add the observer's own suspicion of a member. Returns whether that changed the table."""
         own = self._acquaintances
         signature = own.keys.sign(MEMBERSHIP, member.words.suspicion())
         return member.is_live and self._count(member, {own.own.name: signature}, now_s)
@@ -160,7 +160,7 @@ class Members:
         member.state, member.since_s = State.FAILED, now_s
 
     def _speaks(self, claim: Update) -> bool:
-        """True if these are the member's own words. Raises Garbage if they are forged."""
+        """True if a trusted member signed this entry about itself. Raises Garbage if it is forged."""
         identity = self._acquaintances.meet(claim.identity)
         if identity is None:
             return False
@@ -181,7 +181,7 @@ class Members:
         return member
 
     def _weigh(self, member: Member, claim: Update, now_s: float) -> bool:
-        """Count the witnesses; two are enough for a verdict that somebody passed."""
+        """Verify an accusation's witnesses. With two, another member's declaration of death is accepted."""
         found = {}
         for name, signature in claim.evidence:
             identity = self._acquaintances[str(name)]
@@ -209,7 +209,7 @@ class Members:
 
 
 class Digest:
-    """The table as fingerprints, which two members compare."""
+    """Hashes of the member table by bucket, with which two members find their differences."""
 
     def __init__(self, claims: Iterable[Update]) -> None:
         self.names: dict[int, str] = {}
@@ -231,7 +231,7 @@ class Digest:
         return b"".join((total % (1 << 64)).to_bytes(8, "big") for total in self._sums)
 
     def differing(self, theirs: bytes) -> list[int]:
-        """Buckets in which the other one believes something else."""
+        """The buckets whose fingerprints differ from the peer's."""
         ours = self.fingerprints()
         return [at for at in range(BUCKETS) if ours[8 * at : 8 * at + 8] != theirs[8 * at : 8 * at + 8]]
 
@@ -239,7 +239,7 @@ class Digest:
         return [version for tag, version in self._versions.items() if tag % BUCKETS in buckets]
 
     def compare(self, buckets: list[int], theirs: list[list[Any]]) -> tuple[list[str], list[int]]:
-        """Of whom the other one lacks the newest, and the tags of whom we do."""
+        """Return the names of the entries to send to the peer, and the tags of those to fetch from it."""
         known = {version[0]: version for version in theirs}
         lacking, wanted = [], [tag for tag in known if tag not in self._versions]
         for ours in self.versions(buckets):

@@ -23,7 +23,7 @@ def seal(key: bytes, nonce: int, plain: bytes, associated: bytes = b"") -> bytes
 
 
 def open_sealed(key: bytes, nonce: int, sealed: bytes, associated: bytes = b"") -> bytes:
-    """Raises Garbage if it was not sealed so."""
+    """Decrypt a message. Raises Garbage if authentication fails."""
     try:
         return bindings.crypto_aead_chacha20poly1305_ietf_decrypt(sealed, associated, _nonce(nonce), key)
     except CryptoError:
@@ -34,7 +34,7 @@ class Handshake:
     """One side of a handshake of two messages, `e, es, ss` and `e, ee, se`.
 
     Args:
-        own, peer: the static keys: ours the private one, theirs the public one.
+        own, peer: the static keys: our private key and the peer's public key.
         ephemeral: a private key that is used once.
     """
 

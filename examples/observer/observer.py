@@ -1,4 +1,4 @@
-"""A member that keeps nobody's state: what it does with what arrives, and by the clock. No sockets here."""
+"""The logic of a member that holds no replicas: it handles packets and timers, and does no IO."""
 
 from __future__ import annotations
 
@@ -46,14 +46,14 @@ _MESSAGES: dict[int, Form] = {
 
 
 class Allowance:
-    """So many a second, and no more than that at once: what is too much is dropped."""
+    """A token bucket that holds one second's worth of tokens."""
 
     def __init__(self, per_second: float) -> None:
         self._per_second = self._left = per_second
         self._at_s = 0.0
 
     def take(self, now_s: float) -> bool:
-        """False if there is none left."""
+        """Take a token. Returns False if the bucket is empty."""
         self._left = min(self._per_second, self._left + (now_s - self._at_s) * self._per_second)
         self._at_s = now_s
         is_left = self._left >= 1
@@ -62,12 +62,12 @@ class Allowance:
 
 
 class Observer:
-    """The whole member. What it wants to be sent lies in `outgoing`, what it has to tell in `happenings`.
+    """A mesh member. It queues packets in `outgoing`, and membership changes in `happenings`.
 
     Args:
-        own: where the others reach us.
-        seeds: where some of them are.
-        draw: returns so many random bytes.
+        own: the address at which the gateways reach the observer.
+        seeds: the addresses of some gateways.
+        draw: returns the given number of random bytes.
     """
 
     def __init__(
@@ -80,14 +80,14 @@ class Observer:
         self.happenings: deque[tuple[str, str]] = deque(maxlen=4096)
         self.refused: Counter[str] = Counter()
         self.end_reason = ""
-        """Why there is nothing left to do but to end, without a goodbye."""
+        """If not empty, the reason why the observer must exit without announcing that it leaves."""
         self._acquaintances = acquaintances
         self._own = own
         self._boot = draw(16)
         self._sessions = Sessions(acquaintances, self._boot, draw=draw, send=self._send)
         self._places: dict[str, Endpoint] = {}
         self._source: Endpoint | None = None
-        """Where the datagram came from that is answered just now."""
+        """The source of the datagram that is being handled."""
         self._introductions = Introductions(acquaintances, own=own, seeds=seeds, draw=draw, put=self._put)
         self._prober = Prober(self.members, lambda to, messages, now_s: self._say(to, messages, now_s=now_s))
         self._news: dict[str, int] = {}
@@ -108,13 +108,13 @@ class Observer:
         return self._sessions.level(name, now_s)
 
     def may_send_long_frames(self, head: bytes) -> bool:
-        """By how one begins: only members have more to say than fits a datagram."""
+        """Whether a frame's header names a session. Only members may send frames longer than a datagram."""
         return head[:2] == bytes((2, FRAME)) and self._sessions.has(head[2:10])
 
-    # What arrives
+    # Incoming packets
 
     def hear(self, packet: bytes, source: Endpoint | None, now_s: float) -> None:
-        """Take in a datagram, or a frame of a stream: that has no source."""
+        """Handle a UDP datagram, or a TCP frame, whose `source` is None."""
         try:
             self._hear(packet, source, now_s)
         except Garbage as error:
@@ -125,7 +125,7 @@ class Observer:
             raise Garbage("nothing")
         match packet[0], packet[1]:
             case 1, 1 | 2 | 3 | 4:
-                pass  # Gateways greet in both versions at once.
+                pass  # Gateways send their hello in both packet versions. Only version 2 is handled.
             case 1, (5 | 6 | 7 | 8) as kind:
                 self._take(self._strangers, now_s)
                 self._hear_unsealed(kind, packet, source, now_s)
@@ -176,7 +176,7 @@ class Observer:
                 said_boot, messages, updates = _PACKET(packet)
                 if said_boot != boot:
                     raise Garbage("of another boot than its session")
-                # Who bears witness may be known from the same packet.
+                # Accusations go last, because the same packet may introduce their witnesses.
                 for update in sorted(updates, key=lambda update: bool(update.evidence)):
                     self._take(self._updates, now_s)
                     self._hear_update(sender, update, now_s)
@@ -184,7 +184,7 @@ class Observer:
                 for message in messages:
                     self._hear_gossip(sender, boot, message, now_s)
             case [Message.RECALL_RECORDS, *_]:
-                # It waits for an answer of everybody before it goes on: here is nothing of its clients.
+                # A restarted gateway waits for every member's answer, so send an empty one.
                 said = [Message.RETURN_RECORDS, [], True, _SHARDS]
                 self._sessions.say(sender, pack(said), kind=FRAME, now_s=now_s)
             case [Message.OFFER_TRUST, int(version), *_]:
@@ -200,7 +200,7 @@ class Observer:
                     if self._acquaintances.renew(identity):
                         self._say_of_ourselves(incarnation=self._words.incarnation + 1, identity=identity)
             case [int(), *_]:
-                pass  # Of copies and takeovers, or of a later release: nothing that concerns us.
+                pass  # Replication, takeover or a later version's message: not for an observer.
             case _:
                 raise Garbage("no message")
 
@@ -221,12 +221,12 @@ class Observer:
             self.happenings.append((name, "revoked"))
 
     def _offer_trust(self, name: str, now_s: float, *, kind: int = DATAGRAM) -> None:
-        """Whoever has an older list asks for ours, and whoever has a newer one sends it."""
+        """Announce our trust list version. The peer then requests our list, or sends its newer one."""
         offer = pack([Message.OFFER_TRUST, self._acquaintances.trust.version])
         self._sessions.say(name, offer, kind=kind, now_s=now_s)
 
     def _note(self, sender: str, boot: bytes, now_s: float) -> None:
-        """Whoever speaks lives. If we believe something else, it has to know."""
+        """Record that the sender is alive. If our table disagrees, send it the entry so that it refutes."""
         self._heard_s[sender] = now_s
         member = self.members.get(sender)
         if member is None:
@@ -243,7 +243,7 @@ class Observer:
             return
         match kind, form(message[1:]):
             case Part.PING, [sequence, _]:
-                # Who keeps no coordinate leaves it out.
+                # The network coordinate is optional, and the observer has none.
                 self._say(sender, [[Part.ACK, sequence]], now_s=now_s)
             case Part.ACK, [sequence]:
                 self._hear_ack(sender, boot, sequence, now_s)
@@ -278,14 +278,14 @@ class Observer:
                 )
 
     def _hear_ack(self, sender: str, boot: bytes, sequence: int, now_s: float) -> None:
-        """Who suspects it is to know that it answered."""
+        """Handle an ack, and notify the members that suspect its sender."""
         member = self._prober.hear_ack(sender, boot, sequence, now_s)
         if member is not None:
             for witness in member.witnesses:
                 if witness != self.name:
                     self._say(witness, [[Part.HEARD, sender, boot, member.words.incarnation]], now_s=now_s)
 
-    # What is believed
+    # Membership updates
 
     def _hear_update(self, sender: str, claim: Update, now_s: float) -> None:
         if claim.member == self.name:
@@ -301,7 +301,7 @@ class Observer:
             self._spread(claim.member, now_s)
 
     def _hear_of_ourselves(self, sender: str, claim: Update, now_s: float) -> None:
-        """Others may be wrong, or remember an earlier boot: we speak above that, and nobody else can."""
+        """Refute a suspicion, or an entry of an earlier instance, by signing a higher incarnation."""
         own = self._words
         version = (claim.incarnation, claim.boot)
         if own.state == State.LEFT or (version == (own.incarnation, own.boot) and not claim.accuses):
@@ -312,7 +312,7 @@ class Observer:
             if claim.boot == own.boot:
                 self._say_of_ourselves(incarnation=own.incarnation + 1)
             elif claim.succeeds == own.boot:
-                # Another host has our identity, and knows of us: two cannot go on.
+                # Another host uses this mesh identity and has superseded this instance.
                 self.end_reason = "another host uses the same identity: issue one for each"
                 return
             elif claim.is_complete:
@@ -325,14 +325,14 @@ class Observer:
         self._say(sender, [], [self._words], now_s=now_s)
 
     def _say_of_ourselves(self, **changes: Any) -> None:
-        """Our own words, signed anew, and news for everybody."""
+        """Change our own membership entry, sign it, and queue it for gossip."""
         words = self._words._replace(**changes)
         signature = self._acquaintances.keys.sign(MEMBERSHIP, words.own_words())
         self._words = words._replace(signature=signature)
         self._news[self.name] = self._passes()
 
     def _spread(self, name: str, now_s: float) -> None:
-        """Something is news: tell it, pass it on, and have a look at whoever is suspected."""
+        """Display a member's change, queue it for gossip, and probe the member if it is suspected."""
         self._news[name] = self._passes()
         member = self.members.get(name)
         if member is None:
@@ -347,7 +347,7 @@ class Observer:
             self._prober.probe(name, now_s)
 
     def _passes(self) -> int:
-        """How often a piece of news is sent."""
+        """How many times each update is gossiped."""
         return 2 * ceil(log2(len(self.members.live()) + 2))
 
     def _claims(self, names: Iterable[str], now_s: float) -> list[Update]:
@@ -358,13 +358,13 @@ class Observer:
     def _digest(self, now_s: float) -> Digest:
         return Digest([self._words, *(member.claim(now_s) for member in self.members)])
 
-    # What is said
+    # Outgoing packets
 
     def _put(self, place: Endpoint, way: int, packet: bytes) -> None:
         self.outgoing.append((place, way, packet))
 
     def _send(self, name: str, way: int, packet: bytes) -> None:
-        """Datagrams go where the last one came from, and frames where the member says that it listens."""
+        """Send UDP to the member's last source address, and TCP to the address that it advertises."""
         member, heard_at = self.members.get(name), self._places.get(name)
         said = Endpoint.of(member.words.address, member.words.port) if member else None
         place = (self._source or heard_at or said) if way == DATAGRAM else (said or heard_at)
@@ -380,7 +380,7 @@ class Observer:
         now_s: float,
         kind: int = DATAGRAM,
     ) -> None:
-        """Send a packet, filled up with news. Whoever is accused hears it from everybody."""
+        """Send a packet with piggybacked updates. An accused member also gets the accusation."""
         member = self.members.get(to)
         told = list(updates)
         if member is not None and member.state in (State.SUSPECT, State.FAILED) and not told:
@@ -404,7 +404,7 @@ class Observer:
     def _tell(
         self, to: str, messages: list[Any], claims: list[Update], now_s: float, *, over_stream: bool = False
     ) -> None:
-        """Send what may be long: over a stream if it fits no datagram."""
+        """Send messages without piggybacking, over TCP if they do not fit a datagram."""
         if messages or claims:
             payload = pack([Message.GOSSIP, [self._boot, messages, claims]])
             kind = FRAME if over_stream or len(payload) > PAYLOAD_BYTES_MAX else DATAGRAM
@@ -415,19 +415,19 @@ class Observer:
         self._tell(name, [[Part.DIGEST_REQUEST, 0, fingerprints]], [self._words], now_s)
 
     def leave(self, now_s: float) -> None:
-        """Say goodbye: nobody takes us for dead. Packets get lost: to be said some times."""
+        """Announce that the observer leaves. Call this several times, because packets can be lost."""
         if self._words.state != State.LEFT:
             self._say_of_ourselves(state=State.LEFT)
         for name in self.members.live()[:64]:
             self._say(name, [], [self._words], now_s=now_s)
 
-    # What is done by the clock
+    # Timers
 
     def tick(self, now_s: float) -> None:
-        """To be called every TICK_S."""
+        """Run the timers. Call this every TICK_S."""
         late_s, self._tick_s = now_s - self._tick_s, now_s
         if late_s > _STALL_S:
-            # What we did not read yet may be the answer of a suspect.
+            # After a stall, a suspect's ack may be waiting unread in the socket.
             self._prober.restart()
             self._awake_s = now_s
         self._introductions.tick(self._is_live, now_s)
@@ -435,7 +435,7 @@ class Observer:
             self._round_s = now_s + _ROUND_S
             self._begin_round(now_s)
         for member in self._prober.step(now_s):
-            # Who hears nobody, or never heard this one, has no business to call it silent.
+            # Silence proves nothing if this member never answered, or if all others are silent too.
             name = member.words.member
             may_testify = member.round_trip_s is not None and self._hears_others(name, now_s)
             if may_testify and self.members.testify(member, now_s):
@@ -451,12 +451,12 @@ class Observer:
         return member is not None and member.is_live
 
     def _hears_others(self, but: str, now_s: float) -> bool:
-        """True if somebody else was heard just now, or nobody else is left."""
+        """True if a member other than `but` was heard within a second, or no other is alive."""
         others = [name for name in self.members.live(least=State.ALIVE) if name != but]
         return not others or any(now_s - self._heard_s.get(name, 0.0) < 1.0 for name in others)
 
     def _begin_round(self, now_s: float) -> None:
-        """Probe the next member in turn, call one that failed, and compare tables now and then."""
+        """Probe the next member, contact one dead member, and periodically compare member tables."""
         self.members.forget_old(now_s)
         live = self.members.live()
         self._turn = [name for name in self._turn if name in live] or random.sample(live, len(live))
@@ -471,7 +471,7 @@ class Observer:
             self._offer_trust(random.choice(live), now_s)
 
     def _pass_verdicts(self, now_s: float) -> None:
-        """A suspect that did not refute in time is dead: if two found it silent, or nobody else is left."""
+        """Declare overdue suspects dead. That needs two witnesses, unless no other member is alive."""
         is_alone = not self.members.live(least=State.ALIVE)
         for member in self.members:
             waited_s = now_s - max(member.since_s, self._awake_s)

@@ -1,4 +1,4 @@
-"""Who answers? Pings of our own, and on behalf of others."""
+"""Failure detection: direct pings, and indirect pings on behalf of other members."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _ERRAND_S, _LATE_S = 0.4, 2.0
 
 @dataclass
 class _Probe:
-    """Pings to one member, until it answers or all were in vain."""
+    """A series of pings to one member, which ends with an ack or after the last try."""
 
     due_s: float
     tries: int = 0
 
 
 class _Errand(NamedTuple):
-    """Somebody asked us to ping another one."""
+    """Another member's request for an indirect ping."""
 
     requester: str
     sequence: int
@@ -34,11 +34,11 @@ class _Errand(NamedTuple):
 
 
 Say = Callable[[str, list[Any], float], None]
-"""To whom, which messages, when."""
+"""Sends gossip messages. The arguments are the recipient, the messages and the time."""
 
 
 class Prober:
-    """All pings that are under way."""
+    """Tracks the pings that are in flight."""
 
     def __init__(self, members: Members, say: Say) -> None:
         self._members = members
@@ -52,11 +52,11 @@ class Prober:
         self._probes.setdefault(name, _Probe(now_s))
 
     def restart(self) -> None:
-        """We were away ourselves: nobody is to blame for the silence."""
+        """Cancel all probes after the observer itself has stalled."""
         self._probes.clear()
 
     def hear_ack(self, sender: str, boot: bytes, sequence: int, now_s: float) -> Member | None:
-        """Returns the member that answered a ping of ours."""
+        """Handle an ack. Returns its sender if it answers one of our pings."""
         target, sent_s = self._pings.pop(sequence, ("", 0.0))
         member = self._members.get(sender)
         if target != sender or member is None or member.words.boot != boot:
@@ -69,7 +69,7 @@ class Prober:
         return member
 
     def hear_indirect_ack(self, sequence: int) -> None:
-        """It answered somebody whom we had asked."""
+        """End the probe of a member that answered an indirect ping."""
         self._probes.pop(self._pings.get(sequence, ("", 0.0))[0], None)
 
     def run_errand(self, requester: str, sequence: int, target: str, now_s: float) -> None:
@@ -81,7 +81,7 @@ class Prober:
             self._ping(target, now_s)
 
     def step(self, now_s: float) -> list[Member]:
-        """Go on. Returns those whom nobody heard answer."""
+        """Send the pings that are due, and return the members whose probe has failed."""
         self._pings = {key: ping for key, ping in self._pings.items() if now_s - ping[1] < _LATE_S}
         while self._errands and now_s >= self._errands[0].due_s:
             errand = self._errands.popleft()

@@ -38,7 +38,7 @@ class Screen:
         self._drawn_s = 0.0
 
     def show(self, now_s: float) -> None:
-        """Whatever is new, and on a terminal the time that goes on."""
+        """Print the changes, or redraw the table if the output is a terminal."""
         happenings = self._observer.happenings
         if sys.stdout.isatty():
             if happenings or now_s - self._drawn_s >= _REDRAW_S:

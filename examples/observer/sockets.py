@@ -15,7 +15,7 @@ from examples.observer.sessions import DATAGRAM
 _FRAME_BYTES_MAX = 1 << 20
 _HEAD_BYTES, _SHORT_BYTES_MAX = 10, 1_400
 _LONG_FRAMES_MAX = 8
-"""That arrive at the same time: so much memory they may take."""
+"""How many long frames are read at once. This bounds their memory."""
 _SEGMENT_BYTES = 1_200
 _CONNECTIONS_MAX = 256
 _WAITING_MAX = 64
@@ -38,11 +38,11 @@ class Sockets(asyncio.DatagramProtocol):
         self._frames: dict[Endpoint, asyncio.Queue[bytes]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._connections: dict[asyncio.Task[None] | None, asyncio.StreamWriter] = {}
-        """Of others, by who reads them."""
+        """The incoming connections, by the task that reads each."""
         self._long_frames = asyncio.Semaphore(_LONG_FRAMES_MAX)
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Raises OSError if the port cannot be had."""
+        """Run the observer. Raises OSError if the port cannot be bound."""
         loop = asyncio.get_running_loop()
         self._udp, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=self._listen)
         server = await asyncio.start_server(self._read_frames, *self._listen)
@@ -71,14 +71,14 @@ class Sockets(asyncio.DatagramProtocol):
         self._hear(data, Endpoint(*addr[:2]))
 
     def error_received(self, exc: Exception) -> None:
-        """Nobody listens there: silence says as much."""
+        """Ignore ICMP errors: failure detection notices a gateway that is down."""
 
     def _hear(self, packet: bytes, source: Endpoint | None) -> None:
         self._observer.hear(packet, source, asyncio.get_running_loop().time())
         self._flush()
 
     def _flush(self) -> None:
-        """Send what the observer wants sent. A gateway that does not read loses what is too much."""
+        """Send the observer's queued packets. Frames are dropped if a gateway's queue is full."""
         assert self._udp is not None
         while self._observer.outgoing:
             place, way, packet = self._observer.outgoing.popleft()
@@ -97,7 +97,7 @@ class Sockets(asyncio.DatagramProtocol):
         self._show(asyncio.get_running_loop().time())
 
     async def _write_frames(self, place: Endpoint, frames: asyncio.Queue[bytes]) -> None:
-        """A connection of our own: nothing is read from it."""
+        """Open a connection and write frames to it. Connections carry data in one direction only."""
         writer = None
         try:
             _, writer = await asyncio.wait_for(_connect(place), _CONNECT_S)
@@ -113,7 +113,7 @@ class Sockets(asyncio.DatagramProtocol):
                 writer.close()
 
     async def _read_frames(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """A connection of somebody else: nothing is written to it."""
+        """Read frames from an incoming connection."""
         task = asyncio.current_task()
         self._connections[task] = writer
         try:
@@ -121,7 +121,7 @@ class Sockets(asyncio.DatagramProtocol):
                 length = int.from_bytes(await reader.readexactly(4), "big")
                 if not 1 <= length <= _FRAME_BYTES_MAX:
                     break
-                # Between frames a connection may rest; half a frame is not kept for long.
+                # A connection may be idle between frames, but a started frame must arrive in time.
                 self._hear(await asyncio.wait_for(self._read_frame(reader, length), _FRAME_S), None)
         except (OSError, EOFError, TimeoutError, Garbage):
             pass
@@ -130,7 +130,7 @@ class Sockets(asyncio.DatagramProtocol):
             writer.close()
 
     async def _read_frame(self, reader: asyncio.StreamReader, length: int) -> bytes:
-        """Raises Garbage for a long one that no member has begun."""
+        """Read one frame. Raises Garbage if it is long and does not belong to a session."""
         if length <= _SHORT_BYTES_MAX:
             return await reader.readexactly(length)
         head = await reader.readexactly(_HEAD_BYTES)
@@ -141,7 +141,7 @@ class Sockets(asyncio.DatagramProtocol):
 
 
 async def _connect(place: Endpoint) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """With segments that pass wherever datagrams do. Raises OSError."""
+    """Connect with a segment size that fits every path that datagrams fit. Raises OSError."""
     family = socket.AF_INET6 if ":" in place.address else socket.AF_INET
     connection = socket.socket(family, socket.SOCK_STREAM)
     try:

@@ -42,7 +42,7 @@ class SimulatedPlayground:
         self._cuts: dict[str, list[Cut]] = {}
         self._island: set[str] = set()
         self._shores: list[Cut] = []
-        # The page asks from threads of its own.
+        # The web server calls `ask` and `act` from its own threads.
         self._lock = threading.Lock()
 
     def prepare(self) -> None:
@@ -60,12 +60,12 @@ class SimulatedPlayground:
             time.sleep(max(0.001, _STEP_S - (time.monotonic() - begun_s)))
 
     def ask(self, op: str, **arguments: Any) -> dict[str, Any]:
-        """Answers as the admin socket of the first gateway that runs. Raises GossipsaError."""
+        """Answer like the admin socket of the first running gateway. Raises GossipsaError."""
         about, since = arguments.get("about", ""), arguments.get("since", {})
         with self._lock:
             running = self._cluster.running()
             if not running:
-                raise DaemonUnreachableError("no gateway of the simulation runs: start one")
+                raise DaemonUnreachableError("no simulated gateway is running: start one")
             own, *others = sorted(running, key=lambda host: (host.name in self._cuts, host.name))
             if op == "status":
                 assert own.process is not None

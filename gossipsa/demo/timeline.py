@@ -9,6 +9,7 @@ from statistics import median_low
 from gossipsa.demo.analysis import Run
 from gossipsa.demo.happenings import EventFiles
 from gossipsa.demo.observation import ClientObservation
+from gossipsa.plain_text import plural
 
 _NS_PER_S = 1e9
 _REPORTS = {
@@ -55,7 +56,6 @@ def client_timeline(observations: Sequence[ClientObservation], run: Run) -> tupl
             (answered_ns[-1], "The last redirect is confirmed."),
         ]
     if served_ns:
-        moments.append(
-            (served_ns[-1], f"Traffic flows again for {len(served_ns)} of {len(orphans)} clients.")
-        )
+        count = f"{len(served_ns)} of {plural(len(orphans), 'client')}"
+        moments.append((served_ns[-1], f"Traffic flows again for {count}."))
     return tuple(TimelineEntry(after_kill_ns=at_ns - run.killed_at_ns, text=text) for at_ns, text in moments)

@@ -33,7 +33,7 @@ def test_new_process_takes_over_with_the_supervisors_socket(
         )
         supervisor.wait_for("READY=1")
         assert main(["restart", "--config", str(files.configuration)]) == 0
-        assert "goes on in the place of" in capsys.readouterr().out
+        assert "The daemon has restarted" in capsys.readouterr().out
         successor = int(supervisor.wait_for("MAINPID=").partition("=")[2])
         try:
             supervisor.wait_for("READY=1")
@@ -51,7 +51,7 @@ def test_process_that_cannot_start_takes_nobodys_place(
         change(files, "[gateway]", "[gateway]\ncapacities = 3")
         assert main(["restart", "--config", str(files.configuration)]) == EXIT_FAILED
         assert f"exited with status {EXIT_CONFIGURATION}" in capsys.readouterr().err
-        assert "capacities: is no setting" in files.log.read_text()
+        assert "capacities: is not a known setting" in files.log.read_text()
         assert daemon.poll() is None
         assert "daemon-stopping" not in events(files.events)
         assert main(["status", "--config", str(files.configuration)]) == 0
