@@ -37,10 +37,7 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=_ACTIONS,
         default="list",
-        help="list (default): show all service addresses; rehearse: show what a move would do; move: move "
-        "ADDRESS and its clients to another gateway; pin: keep ADDRESS here, even during a drain or "
-        "failback, unless this gateway fails; unpin: undo pin; boot: without the daemon, add this "
-        "gateway's own addresses unless another gateway answers on them",
+        help="what to do (default: list)",
     )
     parser.add_argument(
         "address", nargs="?", metavar="ADDRESS", help="a service address that this gateway holds"

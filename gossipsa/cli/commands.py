@@ -65,7 +65,7 @@ _GROUPS = {
     "System": (
         ("run", "running:add_run", "Run the daemon in the foreground."),
         ("check", "checking:add_check", "Validate the configuration and key files."),
-        ("ha-guard", "ha_guard:add_ha_guard", "Protect the keys that charon sends from local users."),
+        ("ha-guard", "ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
         ("completion", "completion:add_completion", "Print the completion script for bash or zsh."),
     ),
 }

@@ -235,6 +235,12 @@ HELP = {
         "A service address is a floating IP, as in VRRP. It moves to another gateway together with the "
         "clients that connect to it. Run `rehearse`, `move`, `pin` and `unpin` on the gateway that holds the "
         "address.",
+        "`list` shows each service address, the gateway that holds it, and its standbys.",
+        "`rehearse` shows what a move would do. `move` moves the address and its clients to another gateway.",
+        "`pin` keeps the address on this gateway, even during a drain or a failback, unless the gateway "
+        "fails. `unpin` undoes that.",
+        "`boot` works without the daemon: it adds this gateway's own addresses, unless another gateway "
+        "answers on them. gossipsa-addresses.service runs it when the host starts.",
         ("Show which gateway holds each address", "sudo gossipsa addresses"),
         ("Show what a move would do", "sudo gossipsa addresses rehearse 192.0.2.100"),
         ("Move an address and its clients", "sudo gossipsa addresses move 192.0.2.100 --to gw2"),

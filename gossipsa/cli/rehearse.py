@@ -48,11 +48,13 @@ def _rehearse(options: argparse.Namespace) -> None:
         return
     rehearsal = msgspec.convert(answer, Rehearsal)
     name = plain(rehearsal.gateway)
+    if rehearsal.obstacle:
+        print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
+        if rehearsal.by != rehearsal.gateway:
+            return
     if rehearsal.by != rehearsal.gateway and not rehearsal.clients:
         print(warning(f"{name} does not answer, and {rehearsal.by} is not a replica for any of its clients"))
         return
-    if rehearsal.obstacle:
-        print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
     moved, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
     if rehearsal.clients:
         print(

@@ -161,8 +161,20 @@ class Inspection:
         )
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
-        """What would become of a gateway's clients if it died now: see `SuccessionPlan.rehearse`."""
-        return self._plan.rehearse(gateway)
+        """Predict what would happen to a gateway's clients if it failed now: see `SuccessionPlan`."""
+        if self._swim.state(gateway) is not MemberState.LEFT:
+            return self._plan.rehearse(gateway)
+        # Copies of its clients may remain here, but no gateway would notice its failure and use them.
+        clients = len(self._store.clients_of(gateway))
+        rehearsal = Rehearsal(
+            gateway=gateway,
+            clients=clients,
+            carried={},
+            left={Obstacle.OTHER.value: clients} if clients else {},
+            by=self.name,
+            obstacle=f"gossipsa is stopped on {gateway}, which has left the mesh. Start gossipsa there",
+        )
+        return iter((rehearsal,))
 
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
         """All that is known here of the clients that go by a name (see `ClientSearch`), the own ones first,
