@@ -1,57 +1,81 @@
-"""What the numbers of the driver, the kernel and the IKE daemon count, for metrics."""
+"""Help texts for the counters and gauges of the daemon's sockets and queues, the kernel and charon."""
 
 from __future__ import annotations
 
-TEXTS = {
+COUNTERS = {
     "admin_requests": "Requests on the admin socket",
-    "admin_requests_bad": "Requests on the admin socket that were refused",
-    "counter_dumps": "Readings of the kernel's sequence numbers",
-    "counter_dumps_failed": "Readings of the kernel's sequence numbers that failed",
-    "datagrams_oversized": "Datagrams on the mesh port that were too long",
-    "datagrams_received": "Datagrams received on the mesh port",
-    "datagrams_sent": "Datagrams sent from the mesh port",
-    "datagrams_stale": "Datagrams on the mesh port that had waited too long to be of use",
-    "datagrams_unread": "Datagrams on the mesh port for which there was no room",
-    "datagrams_unsent": "Datagrams to other gateways that the host refused to send",
-    "frames_dropped": "Messages to other gateways that were given up before they were sent",
-    "frames_lost": "Messages to other gateways that were lost with their stream",
-    "frames_received": "Messages received over streams",
-    "frames_sent": "Messages sent over streams",
-    "ike_charon_stops": "Times that charon ended",
-    "ike_ha_undecodable": "HA messages of charon that could not be read",
-    "ike_messages_ignored": "IKE messages that concerned no client being moved",
-    "ike_messages_passed": "IKE messages that concerned a client being moved",
-    "ike_messages_sent": "IKE messages sent to clients being moved",
-    "ike_messages_unsent": "IKE messages to clients being moved that the host refused to send",
-    "ike_probes_answered": "Signs of life from other gateways' IKE daemons",
-    "ike_probes_sent": "Questions to other gateways' IKE daemons for a sign of life",
-    "announcements_unsent": "Repeated announcements of service addresses that the host refused to send",
-    "ike_probes_unsent": "Questions to other gateways' IKE daemons that the host refused to send",
-    "ike_resyncs": "Times that charon was asked for all its clients anew",
-    "kernel_dropped_events": "Events of packet limits for which there was no room",
-    "kernel_dropped_ike_messages": "Copies of IKE messages for which there was no room",
-    "kernel_event_overflows": "Times that the kernel lost events, after each of which all SAs were listed",
-    "kernel_failed_fence_renewals": "Times the limits of SAs that send large packets whole could not be set "
-    "anew: they may end early",
-    "kernel_failed_resyncs": "Lists of all SAs, after lost events, that failed",
-    "kernel_malformed_events": "Events of the kernel that could not be read",
-    "kernel_malformed_ike_datagrams": "Datagrams on the IKE ports that were no IKE message",
-    "kernel_send_errors": "Datagrams of the in-memory kernel that the host refused to send",
-    "kernel_unanswered": "Payloads that the in-memory kernel could not send back",
-    "log_lines_dropped": "Lines of the log and the events file that could not be written",
-    "stream_connects_failed": "Connections to other gateways that failed",
-    "streams_accepted": "Connections accepted from other gateways",
-    "streams_broken": "Connections from other gateways that broke, or carried nonsense",
-    "streams_refused": "Connections from other gateways that were too many",
-    # As they are now:
-    "effects_waiting": "Changes of SAs, policies and routes that wait to be made",
-    "frames_waiting": "Messages that wait to be sent over streams",
-    "inputs_waiting": "Inputs that the core has not looked at yet",
-    "streams_incoming": "Connections from other gateways that are open",
-    "streams_outgoing": "Connections to other gateways that are open",
+    "admin_requests_bad": "Requests on the admin socket that were refused or failed",
+    "announcements_unsent": "Repeated ARP or neighbour announcements of service addresses that could not be "
+    "sent",
+    "counter_dumps": "Reads of ESP sequence numbers from the kernel",
+    "counter_dumps_failed": "Failed reads of ESP sequence numbers from the kernel",
+    "datagrams_oversized": "UDP packets on the mesh port that were dropped because they were too long",
+    "datagrams_received": "UDP packets received on the mesh port",
+    "datagrams_sent": "UDP packets sent from the mesh port",
+    "datagrams_stale": "UDP packets on the mesh port that were dropped because they were queued for too long",
+    "datagrams_unread": "UDP packets on the mesh port that were dropped because the receive queue was full",
+    "datagrams_unsent": "UDP packets to other gateways that could not be sent",
+    "frames_dropped": "TCP messages to other gateways that were dropped before they were sent",
+    "frames_lost": "TCP messages to other gateways that were lost because their connection broke",
+    "frames_received": "Messages received from other gateways over TCP",
+    "frames_sent": "Messages sent to other gateways over TCP",
+    "ike_activation_refused": "Clients whose imported SAs could not be activated in charon",
+    "ike_charon_stops": "Times that charon stopped",
+    "ike_ha_foreign": "Packets on the HA port that were discarded because they came from another address",
+    "ike_ha_overflow": "HA messages from charon that were lost because the receive buffer was full",
+    "ike_ha_refused": "HA messages that could not be delivered because charon was not listening",
+    "ike_ha_undecodable": "HA messages from charon that could not be decoded",
+    "ike_ha_untrusted": "HA messages that were discarded because the sender could not be verified as charon",
+    "ike_import_refused": "Clients whose SAs could not be imported into charon",
+    "ike_messages_ignored": "IKE messages that gossipsa ignored because they did not concern a moving client",
+    "ike_messages_passed": "IKE messages received from clients during a failover or planned move",
+    "ike_messages_sent": "IKE messages, such as redirects, sent to clients during a failover or planned move",
+    "ike_messages_unsent": "IKE messages to clients that could not be sent",
+    "ike_neglected_half_open_expired": "IKE_SAs that are no longer tracked because they were never "
+    "established",
+    "ike_neglected_too_many_children": "CHILD_SAs that were ignored because their client has too many",
+    "ike_neglected_too_many_clients": "Clients that were ignored because the client table was full",
+    "ike_neglected_too_many_generations": "Old IKE_SAs that are no longer tracked because their client has "
+    "too many",
+    "ike_neglected_too_many_half_open": "Half-open IKE_SAs that are no longer tracked because there were too "
+    "many",
+    "ike_neglected_unknown_ike_sa": "HA messages that were ignored because they concern an unknown IKE_SA",
+    "ike_neglected_unusable": "HA messages that were ignored because they are incomplete, or describe an SA "
+    "that cannot fail over",
+    "ike_probes_answered": "Liveness probes that other gateways' IKE daemons answered",
+    "ike_probes_sent": "Liveness probes sent to other gateways' IKE daemons",
+    "ike_probes_unsent": "Liveness probes that could not be sent",
+    "ike_resyncs": "Times that charon was asked to send all its SAs again",
+    "kernel_dropped_events": "Packet limit events from the kernel that were dropped because the queue was "
+    "full",
+    "kernel_dropped_ike_messages": "Captured IKE messages that were dropped because the queue was full",
+    "kernel_event_overflows": "Times that the kernel dropped XFRM events, so that all SAs were listed again",
+    "kernel_failed_fence_renewals": "Failed renewals of the packet limits of SAs that send large packets "
+    "unsegmented; such an SA may expire early",
+    "kernel_failed_resyncs": "Failed attempts to list all SAs after the kernel had dropped events",
+    "kernel_malformed_events": "XFRM events that could not be decoded",
+    "kernel_malformed_ike_datagrams": "UDP packets on the IKE ports that were not valid IKE messages",
+    "kernel_send_errors": "UDP packets that the in-memory kernel could not send",
+    "kernel_unanswered": "Payloads that the in-memory kernel could not echo to a client",
+    "log_lines_dropped": "Lines that could not be written to the log or the events file",
+    "stream_connects_failed": "Failed attempts to open a TCP connection to another gateway",
+    "streams_accepted": "TCP connections accepted on the mesh port",
+    "streams_broken": "Incoming TCP connections that broke, timed out or sent invalid data",
+    "streams_refused": "Incoming TCP connections that were closed because there were too many",
 }
+"""Exported with the suffix `_total`."""
+GAUGES = {
+    "effects_waiting": "Changes to SAs, policies and routes that are queued",
+    "frames_waiting": "TCP messages to other gateways that are queued",
+    "inputs_waiting": "Received messages and other inputs that the daemon has not processed yet",
+    "streams_incoming": "Open TCP connections from other gateways",
+    "streams_outgoing": "Open TCP connections to other gateways",
+}
+TEXTS = COUNTERS | GAUGES
+RENAMED = {"counter_dumps": "sequence_number_reads", "counter_dumps_failed": "sequence_number_reads_failed"}
+"""The new name of each counter whose name breaks Prometheus' conventions. Both names are exported."""
 
 
 def text_of(name: str) -> str:
-    """What a number counts; without a text the name has to say it."""
+    """The help text of a counter or gauge; its name in words if it has none."""
     return TEXTS.get(name) or name.replace("_", " ").capitalize()

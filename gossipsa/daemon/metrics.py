@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
-from gossipsa.daemon.metric_texts import text_of
+from gossipsa.daemon.metric_texts import RENAMED, text_of
 from gossipsa.health.conditions import Condition
 from gossipsa.health.summary import State, assess
 from gossipsa.replication.obstacles import Obstacle
@@ -27,7 +27,7 @@ class Family(NamedTuple):
     text: str
     values: Mapping[str, float]
     label: str = ""
-    """Empty if there is one value, of the key ""."""
+    """Empty for a metric without a label. Its only value then has the key ""."""
 
 
 def metric_families(
@@ -41,8 +41,8 @@ def metric_families(
 
     Args:
         events: how often each event was reported.
-        driver: numbers of the driver that only grow.
-        gauges: numbers of the driver as they are now.
+        driver: the counters of sockets, kernel and IKE daemon, by name.
+        gauges: queue lengths and open connections, by name.
     """
     members = status.members
     rehearsal = status.rehearsal
@@ -51,7 +51,8 @@ def metric_families(
     return (
         _family(
             "health",
-            "1 for the state that `gossipsa status` reports on this gateway, 0 for the other two.",
+            "1 for the state that `gossipsa status` reports on this gateway (healthy, degraded or "
+            "critical), 0 for the other two.",
             "state",
             {state.value: int(state is health.state) for state in State},
         ),
@@ -61,92 +62,101 @@ def metric_families(
             "condition",
             {condition.value: int(condition in conditions) for condition in Condition},
         ),
-        # Zeros are said too: nothing can be compared with a value that is not there.
-        _family("members", "Gateways of the mesh by state.", "state", _members_by_state(members)),
+        # Zeros are exported too, because an alert rule cannot compare a missing series.
+        _family(
+            "members",
+            "Other gateways of the mesh, by state: alive, suspect, failed or left.",
+            "state",
+            _members_by_state(members),
+        ),
         _family(
             "findings",
-            "What `gossipsa doctor` finds wrong on this gateway, by severity.",
+            "Findings of this gateway's periodic self-check, by severity: problem or warning.",
             "severity",
             {"problem": 0, "warning": 0} | Counter(finding.severity for finding in status.findings),
         ),
         _family(
             "closed_ways",
-            "Live gateways to which a way is closed.",
+            "Live gateways with a blocked path: `datagrams to it` or `datagrams from it` (UDP), or "
+            "`stream` (TCP).",
             "way",
             Counter(way for member in members for way in member.closed),
         ),
         _family(
             "clients",
-            "Clients whose record is here, by role.",
+            "Clients on this gateway, by role: owner (served here), replica (a copy), or the step of a "
+            "takeover.",
             "role",
             {**dict.fromkeys(_ROLES, 0), **status.roles},
         ),
         _family(
             "copies",
-            "Own clients by acknowledged copies that no replica has refused.",
+            "This gateway's clients, by their number of usable, acknowledged copies.",
             "copies",
             status.copies,
         ),
         _family(
             "immovable_clients",
-            "Unprotected own clients, by reason.",
+            "This gateway's unprotected clients by reason, except those that only lack a copy.",
             "reason",
             {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in Obstacle},
         ),
         _family(
             "rehearsal_carried_clients",
-            "Own clients that each gateway would take over if this one died now.",
+            "This gateway's clients that each standby would take over if this gateway failed now.",
             "gateway",
             rehearsal.carried if rehearsal is not None else {},
         ),
         _family(
             "rehearsal_left_clients",
-            "Own clients that would have to reconnect if this gateway died now, by reason.",
+            "This gateway's clients that would have to reconnect if it failed now, by reason.",
             "reason",
             rehearsal.left if rehearsal is not None else {},
         ),
         _family(
             "round_trip_seconds",
-            "Round-trip time to a gateway.",
+            "Measured round-trip time to another gateway.",
             "gateway",
             {each.name: _seconds(each.round_trip_ms) for each in members if each.round_trip_ms is not None},
         ),
         _family(
             "round_trip_estimate_seconds",
-            "Round-trip time to a gateway as network coordinates tell it.",
+            "Round-trip time to another gateway, estimated from network coordinates.",
             "gateway",
             {each.name: _seconds(each.estimate_ms) for each in members if each.estimate_ms is not None},
         ),
         _family(
             "identity_end_timestamp_seconds",
-            "When the identity of a gateway ends, in seconds since 1970.",
+            "When a gateway's mesh identity expires, in Unix seconds.",
             "gateway",
             {
                 **{each.name: each.ends_s for each in members if each.ends_s and each.state != "left"},
                 status.name: status.identity.ends_s,
             },
         ),
-        # From the start, so that the first one is an increase, and can alert.
+        # Warnings and errors start at 0, so that an alert rule sees their first occurrence as an increase.
         Family(
             "events_total",
             "counter",
-            "Reported events by name.",
+            "Events by name. Warnings and errors start at 0; other events appear when they first occur.",
             {**dict.fromkeys(ERRORS | WARNINGS, 0), **events},
             "event",
         ),
         _single("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
-        _single("name_lost", "1 if a newer host has this gateway's name.", int(status.name_lost)),
-        _single("draining", "1 while this gateway is being emptied.", int(status.draining)),
-        _single("trust_list_version", "Version of the trust list.", status.identity.trust_version),
+        _single("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),
+        _single("draining", "1 while this gateway is draining.", int(status.draining)),
+        _single(
+            "trust_list_version",
+            "Version of the trust list that this gateway uses.",
+            status.identity.trust_version,
+        ),
         _single(
             "short_of_copies_seconds",
-            "Age of the oldest lack of copies; 0 without.",
+            "Longest time for which one of this gateway's clients has had too few copies; 0 if all have "
+            "enough.",
             status.short_since_s or 0,
         ),
-        *(
-            Family(f"{name}_total", "counter", f"{text_of(name)}, since the start.", {"": number})
-            for name, number in driver
-        ),
+        *_counters(driver),
         *(_single(name, f"{text_of(name)}.", number) for name, number in gauges.items()),
     )
 
@@ -161,6 +171,14 @@ def render_text(families: Iterable[Family], *, prefix: str = PREFIX) -> str:
             label = f'{{{family.label}="{_escaped(key)}"}}' if family.label else ""
             lines.append(f"{name}{label} {value}")
     return "\n".join(lines) + "\n"
+
+
+def _counters(counts: Iterable[tuple[str, int]]) -> Iterator[Family]:
+    for name, number in counts:
+        current = f"{RENAMED.get(name, name)}_total"
+        yield Family(current, "counter", f"{text_of(name)}.", {"": number})
+        if name in RENAMED:
+            yield Family(f"{name}_total", "counter", f"Deprecated: use `{PREFIX}_{current}`.", {"": number})
 
 
 def _family(name: str, text: str, label: str, values: Mapping[str, float]) -> Family:

@@ -1,4 +1,4 @@
-"""What every program tells Prometheus of its process, under the names that all of them use."""
+"""The standard `process_*` metrics, with the names and help texts of Prometheus' client libraries."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from gossipsa.daemon.metrics import Family
 PREFIX = "process"
 _SELF = Path("/proc/self")
 _START_TIME = 22 - 3
-"""proc(5): what follows the command's parenthesis begins with field 3."""
+"""proc(5): the text after the command's closing parenthesis begins with field 3."""
 
 
 def process_families() -> tuple[Family, ...]:
-    """As they are now."""
+    """The current values."""
     pages = (_SELF / "statm").read_text().split()
     page_bytes = resource.getpagesize()
     families = [
@@ -37,7 +37,7 @@ def process_families() -> tuple[Family, ...]:
             resource.getrlimit(resource.RLIMIT_NOFILE)[0],
         ),
     ]
-    # A hardened process that is not root's may not look there.
+    # A hardened process that does not run as root may not list its own descriptors.
     with suppress(OSError):
         open_fds = len(os.listdir(_SELF / "fd"))
         families.append(_family("open_fds", "Number of open file descriptors.", open_fds))
@@ -46,7 +46,7 @@ def process_families() -> tuple[Family, ...]:
 
 @cache
 def _started_s() -> float:
-    """Found out once: it never changes, whatever is done to the host's clock."""
+    """The start time, computed once so that it does not change when the host's clock is set."""
     fields = (_SELF / "stat").read_text().rpartition(")")[2].split()
     after_boot_s = int(fields[_START_TIME]) / os.sysconf("SC_CLK_TCK")
     return round(time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + after_boot_s, 2)
