@@ -1,37 +1,23 @@
-"""`--json`: every field that a command prints stands in docs/commands.md, and keeps its name."""
+"""`--json`: every field that a command prints is described in docs/reference/json.md, and keeps its name."""
 
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from gossipsa.cli import main
-from gossipsa.cli.checking import Checked
-from gossipsa.cli.draining import Progress
-from gossipsa.cli.trust_handover import Handover
+from tests.reference.json_shapes import assert_documented
 from tests.test_cli import STATUS, config, daemon_answering, enrol  # noqa: F401
-
-MANUAL = (Path(__file__).parents[1] / "docs" / "commands.md").read_text()
 
 
 def printed(capsys: pytest.CaptureFixture[str], *command: str) -> str:
     assert main(list(command)) == 0
-    return capsys.readouterr().out
-
-
-def documented(command: str) -> set[str]:
-    """The fields that the manual's part about a command names."""
-    (part,) = re.findall(rf"^### .*`{command} --json`.*?(?=^#|\Z)", MANUAL, re.MULTILINE | re.DOTALL)
-    return set(re.findall(r"`([a-z_]+)`", part))
-
-
-@pytest.mark.parametrize(("command", "kind"), [("trust", Handover), ("drain", Progress), ("check", Checked)])
-def test_all_fields_are_documented(command: str, kind: type[msgspec.Struct]) -> None:
-    assert set(kind.__struct_fields__) - documented(command) == set()
+    output = capsys.readouterr().out
+    assert_documented(command, output)
+    return output
 
 
 def test_commands_print_json(

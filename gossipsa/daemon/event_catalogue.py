@@ -648,7 +648,8 @@ _PLANNED_MOVES = (
         "client-kept",
         "info",
         "stayed here: its planned move ended",
-        "A planned move ended with the client still on this gateway. The detail says how it ended.",
+        "A planned move ended with the client still on this gateway. The detail says how it ended: "
+        "`answered`, `unanswered`, `gave up`, `cancelled` or `target lost`.",
     ),
     EventKind(
         "handover-failed",

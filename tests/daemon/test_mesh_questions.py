@@ -72,7 +72,7 @@ async def test_every_gateway_answers_for_the_mesh(tmp_path: Path, capsys: pytest
         assert [event["event"] for event in found[0]["clients"][0]["history"]] == ["client-connected"]
         said = await typed(hosts[3], "explain", "10.77.0.2")
         assert f"client-0001.demo is served by {owner} since" in said
-        assert "would take it over" in said
+        assert "would take over" in said
         assert await typed(hosts[3], "explain", "client-0009", status=1) == ""
 
         rehearsed = json.loads(await typed(hosts[3], "rehearse", owner, "--json"))
@@ -140,9 +140,9 @@ async def test_client_is_moved_there_and_back_by_its_gateway_alone(
             return await trio.to_thread.run_sync(main, command)
 
         assert await rehearse(elsewhere) == 1
-        assert f"is served by {here.files.name}: run this there" in capsys.readouterr().err
+        assert f"is served by {here.files.name}. Run this command on that gateway" in capsys.readouterr().err
         assert await rehearse(here) == 0
-        assert "client-0001.demo came back from " in capsys.readouterr().out
+        assert "client-0001.demo moved back from " in capsys.readouterr().out
         roles = await here.roles()
         assert list(roles.values()).count("owner") == CLIENTS
 

@@ -1,23 +1,28 @@
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import time
 import urllib.request
 from functools import partial
+from pathlib import Path
 
 import pytest
 import trio
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 
+import gossipsa
 from gossipsa.daemon.counts import Count
-from gossipsa.daemon.metric_texts import TEXTS
+from gossipsa.daemon.metric_texts import RENAMED, TEXTS
 from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.kernel.memory import MemoryKernelCounters
 from gossipsa.kernel.xfrm.counters import XfrmCounters
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
+from gossipsa.strongswan.client_table import Neglected
 from tests.daemon.loopback import unused_endpoint
+from tools.reference.metrics_page import all_families
 
 ENDS_S = 1_900_000_000
 AS_RELEASED = """
@@ -105,6 +110,34 @@ def test_every_number_of_the_driver_has_a_text() -> None:
         if name != "inbound_drops"
     ]
     assert [name for name in (*Count, *kept) if name not in TEXTS] == []
+
+
+def test_every_counter_of_the_charon_adapter_has_a_text() -> None:
+    source = "".join(file.read_text() for file in Path(gossipsa.__file__).parent.rglob("*.py"))
+    names = {
+        *re.findall(r'counters\["(\w+)"\] \+=', source),
+        *re.findall(r'"(ha_\w+)": self\._socket', source),
+        *(f"{what}_refused" for what in re.findall(r'_report\("(\w+)", answers', source)),
+        *(f"neglected_{why.name.lower()}" for why in Neglected),
+    }
+    assert {f"ike_{name}" for name in names} == {name for name in TEXTS if name.startswith("ike_")} - {*Count}
+
+
+def test_renamed_counter_is_exported_under_both_names() -> None:
+    lines = render_text(all_families()).splitlines()
+    assert "gossipsa_sequence_number_reads_total 0" in lines
+    assert "gossipsa_counter_dumps_total 0" in lines
+    assert "gossipsa_counter_dumps_failed_total 0" in lines
+
+
+@pytest.mark.skipif(shutil.which("promtool") is None, reason="needs Debian's package prometheus")
+def test_promtool_objects_only_to_deprecated_names() -> None:
+    check = ["promtool", "check", "metrics"]
+    done = subprocess.run(
+        check, input=render_text(all_families()), capture_output=True, text=True, check=False
+    )
+    named = {line.split()[0] for line in done.stderr.splitlines()}
+    assert named == {f"gossipsa_{name}_total" for name in RENAMED}
 
 
 @pytest.mark.skipif(shutil.which("promtool") is None, reason="needs Debian's package prometheus")

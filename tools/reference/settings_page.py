@@ -1,0 +1,114 @@
+"""docs/reference/settings.md: every key of the configuration files, with its default."""
+
+from __future__ import annotations
+
+import re
+import tempfile
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from gossipsa.client.settings import CLIENT_FILE, ClientSettings
+from gossipsa.config import load_configuration
+from gossipsa.config_keys import KEYS, Source, fields_as_keys
+from gossipsa.setting_checks import as_typed, key_of_field
+from gossipsa.swim.settings import PROFILES, SwimSettings
+from tools.reference.docstrings import field_text
+from tools.reference.markdown import anchored, link_to, prose, table
+
+_INTRODUCTION = """
+This page lists every setting of the gateway's configuration file, `/etc/gossipsa/gossipsa.toml`, and of the
+[client agent](#client-agent). `gossipsa init` writes the few settings that a gateway needs, and
+[examples/gossipsa.toml](../../examples/gossipsa.toml) is an annotated sample.
+
+- Only `[gateway] listen` is required. An unknown key is an error.
+- Durations are in milliseconds, and their keys end in `_ms`.
+- Relative paths start at the directory of the configuration file.
+- `gossipsa check` validates the file. A reload applies some changes, and `gossipsa restart` applies all of
+  them: see [Operations](../operations.md).
+"""
+_TABLES = {
+    "gateway": "This gateway's mesh address, keys and stored state. Its name, site and zone are not "
+    "settings: they are part of its mesh identity.",
+    "mesh": "How this gateway finds the other gateways, and which ones it trusts. Use the same values on all "
+    "gateways.",
+    "ike": "How gossipsa works with strongSwan on this gateway. Several values must match charon's own "
+    "settings: see [strongSwan](../strongswan.md).",
+    "addresses": "[Service addresses](../service-addresses.md): floating IPs that fail over together with "
+    "their clients. There are none by default.",
+    "kernel": "The SAs, policies and [routes](../client-routes.md) that gossipsa installs.",
+    "replication": "How many copies of each client's state are kept, and on which gateways.",
+    "takeover": "The timing of failover, planned moves and failback.",
+    "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
+    "a `profile`. The other settings override single values of that profile, and are rarely needed.",
+    "admin": "The [admin socket](json.md#admin-socket).",
+    "metrics": "The HTTP endpoint for [metrics](metrics.md).",
+    "log": "Where and how [events](events.md) are logged.",
+}
+_SPECIAL_DEFAULTS = {
+    "gateway.listen": "required",
+    "gateway.advertise": "same as `listen`",
+    "ike.daemon": '`"strongswan"`',
+    "ike.addresses": "detected",
+    "ike.public_addresses": "detected",
+    "kernel.backend": '`"xfrm"`',
+    "swim.profile": '`"lan"`',
+}
+"""For keys whose field does not hold the value as it is typed."""
+_SMALLEST_FILE = '[gateway]\nlisten = "192.0.2.10:7946"\n[ike]\naddresses = ["192.0.2.10"]\n'
+_HEADINGS = ("Setting", "Default", "Description")
+
+
+def settings_page() -> Iterator[str]:
+    """The blocks of the page."""
+    yield "# Settings"
+    yield _INTRODUCTION
+    yield "Tables: " + ", ".join(link_to(f"`[{name}]`") for name in KEYS)
+    defaults = _defaults()
+    for name, keys in KEYS.items():
+        yield f"## `[{name}]`"
+        yield _TABLES[name]
+        yield table(_HEADINGS, (_row(name, key, source, defaults) for key, source in keys.items()))
+    yield "## Client agent"
+    yield (
+        f"The [client agent](../deployments/client-agent.md) reads `{CLIENT_FILE}` if that file exists. The "
+        "file has no tables. Most clients need none of these settings."
+    )
+    keys = fields_as_keys(ClientSettings)
+    yield table(_HEADINGS, (_row("client", key, source, defaults) for key, source in keys.items()))
+
+
+def _defaults() -> dict[type, object]:
+    """The settings that result from a file that sets nothing optional, by class."""
+    with tempfile.TemporaryDirectory() as directory:
+        file = Path(directory, "gossipsa.toml")
+        file.write_text(_SMALLEST_FILE)
+        loaded = load_configuration(file)
+    core = loaded.gateway
+    parts = (loaded, loaded.charon, loaded.xfrm, loaded.log, loaded.address_means, ClientSettings())
+    return {type(part): part for part in (*parts, core, core.replication, core.takeover, core.addresses)}
+
+
+def _row(name: str, key: str, source: Source, defaults: Mapping[type, object]) -> tuple[str, ...]:
+    if f"{name}.{key}" in _SPECIAL_DEFAULTS:
+        default = _SPECIAL_DEFAULTS[f"{name}.{key}"]
+    elif source.owner is SwimSettings:
+        by_profile = {profile: _value(values, source.field) for profile, values in PROFILES.items()}
+        default = "<br>".join(f"{profile}:&nbsp;{value}" for profile, value in by_profile.items())
+        if len(set(by_profile.values())) == 1:
+            default = by_profile["lan"]
+    else:
+        default = _value(defaults[source.owner], source.field)
+    # Docstrings name other settings by their fields, whose units differ from those in the file.
+    text = re.sub(r"\b[a-z_]+_n?s\b", lambda word: key_of_field(word[0]), field_text(*source))
+    return anchored(key, f"{name}-{key}"), default, prose(text)
+
+
+def _value(settings: object, field: str) -> str:
+    value = getattr(settings, field)
+    if value is None:
+        return "not set"
+    if isinstance(value, bool):
+        return f"`{str(value).lower()}`"
+    if isinstance(value, int | float | tuple) and not hasattr(value, "port"):
+        return f"`{as_typed(field, value)}`"
+    return "`{}`" if value == {} else f'`"{value}"`'
