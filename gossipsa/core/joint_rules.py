@@ -2,15 +2,15 @@
 
 The rules are looked at when a run of the core ends, for every client of which something has changed.
 
-    J1  A client of ours that nothing here serves is released as soon as there is a copy.
-    J2  A raised ceiling is used as soon as every replica knows it.
-    J3  A client that is silent, and has connected elsewhere too, is asked as soon as it is served here.
-    J4  Whatever else is here of a peer is looked at when a client of it comes, or has other networks.
-    J5  A copy with the IKE_SA of a client of ours ends when its turn comes, and the client is called back.
-    J6  Who had a client, or a copy, before an epoch of ours hears of that.
-    J7  A client of a service address is served where that is, however we came to own it.
-    J8  A client of whose keys a replica gets no lanes gets new keys.
-    J9  A case ends when nothing is open about it.
+    J1  An owned client that this gateway no longer serves is released as soon as a replica has a copy.
+    J2  A raised ceiling is used as soon as every replica has acknowledged it.
+    J3  A silent client that also connected to a rival gets a liveness check once no takeover is running.
+    J4  When a client arrives or its networks change, the peer's other connections are checked for staleness.
+    J5  A copy that shares an owned client's IKE_SA is dropped, not taken over, and the client is reclaimed.
+    J6  Former owners and replicas of a client are notified of each new epoch that this gateway starts.
+    J7  An owned client of a service address is served only at the gateway that holds the address.
+    J8  A client is rekeyed when one of its keys has no lanes left to grant to a replica.
+    J9  A case is closed when it has no pending work.
 """
 
 from __future__ import annotations
