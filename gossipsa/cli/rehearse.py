@@ -37,9 +37,9 @@ def _rehearse(options: argparse.Namespace) -> None:
     if options.for_real is not None:
         from gossipsa.cli.real_rehearsal import there_and_back  # noqa: PLC0415
 
-        moved = there_and_back(options.config, options.for_real, quiet=options.json)
+        result = there_and_back(options.config, options.for_real, quiet=options.json)
         if options.json:
-            print_json(moved)
+            print_json(result)
         return
     about = {"about": options.gateway} if options.gateway else {}
     answer = ask(options.config, "rehearse", **about)

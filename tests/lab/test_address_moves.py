@@ -90,7 +90,7 @@ def test_a_host_that_boots_takes_its_address_if_nobody_answers_there(run_scenari
     findings = run_scenario("address_at_boot", timeout_s=_TIMEOUT_S)
     assert findings["holders_if_free"] == ["a"]
     assert len(findings["connected"]) == 1
-    assert "another gateway holds it" in findings["said_if_taken"]
+    assert "an IKE daemon already answers on it" in findings["said_if_taken"]
     assert findings["holders_if_taken"] == findings["takers"] != ["a"]
 
 
