@@ -3,6 +3,7 @@
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import User
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.three_sites import SitesWithBird
 from tests.lab.certificates import CertificateAuthority
 
@@ -16,3 +17,5 @@ class ClientAgent(SitesWithBird):
     def equip_client(self, host: Gateway, authority: CertificateAuthority) -> None:
         authority.trust(host.path("/etc/swanctl"))
         credentials.add_accounts(host, self.page_users)
+        # The gateways ask for an EAP identity, which takes a plugin of this package.
+        shell(f"cd {host.path('/')} && dpkg-deb --extract srv/repository/libcharon-extra-plugins_*.deb .")
