@@ -1,10 +1,13 @@
-"""What the source distribution and the wheel bring to an operator, and what not."""
+"""The contents of the wheel and the Debian packages."""
 
 from __future__ import annotations
 
+import os
 import re
+import shutil
 import subprocess
 import sys
+import sysconfig
 import zipfile
 from pathlib import Path
 
@@ -18,7 +21,7 @@ REPOSITORY = Path(__file__).parents[1]
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Built from the source distribution, which so has all that the wheel needs."""
+    """The wheel, built from the source distribution to show that the latter is complete."""
     out = tmp_path_factory.mktemp("dist")
     command = [sys.executable, "-m", "build", "--outdir", str(out), str(REPOSITORY)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -74,3 +77,29 @@ def test_wheel_command_and_changelog_agree_on_the_version(
     assert capsys.readouterr().out == f"gossipsa {__version__}\n"
     assert wheel.name.split("-")[1] == __version__
     assert re.findall(r"^## (\S+)", (REPOSITORY / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__
+
+
+@pytest.mark.long
+@pytest.mark.alone
+def test_demo_runs_from_the_wheel_without_a_checkout(wheel: Path, tmp_path: Path) -> None:
+    zipfile.ZipFile(wheel).extractall(tmp_path / "site")
+    # Without `site`, the path entry of the editable installation is not read.
+    path = os.pathsep.join((str(tmp_path / "site"), sysconfig.get_path("purelib")))
+    command = [sys.executable, "-S", "-m", "gossipsa", "demo", "--gateways=3", "--clients=6", "--out=."]
+    done = subprocess.run(
+        command, cwd=tmp_path, env={"PYTHONPATH": path}, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "<svg" in (tmp_path / "takeover.svg").read_text()
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not (shutil.which("lintian") and shutil.which("strip")), reason="needs lintian and strip")
+def test_debian_packages_pass_lintian(tmp_path: Path) -> None:
+    build = [sys.executable, str(REPOSITORY / "packaging/debian_package.py"), "--out", str(tmp_path)]
+    subprocess.run(build, check=True)
+    packages = sorted(tmp_path.glob("*.deb"))
+    assert len(packages) == 2
+    command = ["lintian", "--fail-on", "error,warning", *packages]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -131,7 +131,7 @@ def test_hangup_reloads_what_can_be_and_says_what_cannot(files: GatewayFiles, su
         change(files, other.name, files.events.name)
         change(files, "[gateway]", "[gateway]\ncapacities = 3")
         reload(daemon, supervisor)
-        refusal = "gateway.capacities: is no setting that gossipsa knows; nothing was changed"
+        refusal = "gateway.capacities: is not a known setting (did you mean `capacity`?); nothing was changed"
         until(lambda: refusal in files.log.read_text())
         until(lambda: "reload-refused" in events(other))
 
