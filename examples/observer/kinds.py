@@ -6,7 +6,7 @@ from enum import IntEnum
 
 
 class Unsealed(IntEnum):
-    """Packets of first contact: version 1."""
+    """The unencrypted packets of first contact, in packet version 1."""
 
     INTRODUCTION = 5
     ANSWER = 6
@@ -15,7 +15,7 @@ class Unsealed(IntEnum):
 
 
 class Message(IntEnum):
-    """What a payload holds. All others are about copies of clients, and takeovers."""
+    """The message types that an observer handles. The others concern replication and takeovers."""
 
     GOSSIP = 1
     RECALL_RECORDS = 11
@@ -26,7 +26,7 @@ class Message(IntEnum):
 
 
 class Part(IntEnum):
-    """Of gossip."""
+    """The message types within a gossip packet."""
 
     PING = 1
     ACK = 2
@@ -44,7 +44,7 @@ class Part(IntEnum):
 
 
 class State(IntEnum):
-    """What is believed of a member."""
+    """The state of a member."""
 
     ALIVE = 0
     SUSPECT = 1

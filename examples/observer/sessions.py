@@ -25,7 +25,7 @@ _GREETING = fields(blob(8), blob(16), number(least=2), number(), defaults=(0,))
 
 
 class Window:
-    """Which numbers were used: none counts twice."""
+    """A replay window for packet counters."""
 
     def __init__(self) -> None:
         self._highest = 0
@@ -45,7 +45,7 @@ class Window:
 
 @dataclass
 class Session:
-    """Keys that are shared with one boot of another gateway."""
+    """The keys shared with one instance of a gateway."""
 
     peer: str
     boot: bytes
@@ -55,7 +55,7 @@ class Session:
     keys: tuple[bytes, bytes]
     made_s: float
     number: int = 0
-    """Of the hello by which the other side asked for it; 0 if we did."""
+    """The number in the peer's hello; 0 if the observer initiated the session."""
     hello: bytes = b""
     welcome: bytes = b""
     is_confirmed: bool = False
@@ -95,15 +95,15 @@ class Greeting:
 
 
 Send = Callable[[str, int, bytes], None]
-"""To whom, by which way (DATAGRAM or FRAME), what."""
+"""Sends a packet. The arguments are the recipient, DATAGRAM or FRAME, and the packet."""
 
 
 class Sessions:
     """All sessions.
 
     Args:
-        boot: drawn anew at every start.
-        draw: returns so many random bytes.
+        boot: the instance ID, which is random for each start.
+        draw: returns the given number of random bytes.
         send: sends a packet to a gateway.
     """
 
@@ -127,7 +127,7 @@ class Sessions:
         return min(LEVEL, session.level) if session else None
 
     def say(self, name: str, payload: bytes, *, kind: int, now_s: float) -> None:
-        """Seal and send, or keep it for the session that is asked for: the newest few."""
+        """Encrypt and send a payload. Without a session, queue it and start a handshake."""
         session = self._best(name, now_s)
         if session is None:
             self._waiting.setdefault(name, deque(maxlen=_WAITING_MAX)).append((kind, payload))
@@ -141,16 +141,16 @@ class Sessions:
             self._greet(name, now_s)
 
     def greet_again(self, name: str, kind: int) -> None:
-        """Repeat the hello that is under way: now it can be understood."""
+        """Resend a pending hello, now that the peer knows the observer's identity."""
         if name in self._greetings:
             self._send(name, kind, self._greetings[name].packet)
 
     def has(self, index: bytes) -> bool:
-        """True if packets with this index may be sealed for us. Strangers do not know any."""
+        """True if a session has this index. Only the session's peer knows it."""
         return index in self._sessions
 
     def greeted(self, ephemeral: bytes) -> bool:
-        """True if a hello with this key is under way."""
+        """True if a pending hello has this ephemeral key."""
         return any(greeting.ephemeral == ephemeral for greeting in self._greetings.values())
 
     def forget(self, name: str) -> None:
@@ -160,7 +160,7 @@ class Sessions:
         self._waiting.pop(name, None)
 
     def hear(self, packet: bytes, way: int, now_s: float) -> tuple[str, bytes, bytes] | None:
-        """Returns who said what, with its boot; None if it was no more than a handshake. Raises Garbage."""
+        """Return a packet's sender, instance ID and payload, or None for a handshake. Raises Garbage."""
         match packet[1]:
             case 1:
                 self._hear_hello(packet, way, now_s)
@@ -180,7 +180,7 @@ class Sessions:
         return None
 
     def _best(self, name: str, now_s: float) -> Session | None:
-        """The newest one of which the other side is sure to know."""
+        """The newest session that the peer is known to have."""
         usable = [
             each
             for each in self._sessions.values()
@@ -189,7 +189,7 @@ class Sessions:
         return max(usable, key=lambda each: (each.is_confirmed, each.made_s), default=None)
 
     def _greet(self, name: str, now_s: float) -> None:
-        """Say hello, the same one again and again until it is answered, ever more rarely."""
+        """Start a handshake, or resend its hello with exponential backoff."""
         greeting = self._greetings.get(name)
         if greeting is None:
             peer = self._acquaintances[name]
@@ -210,7 +210,7 @@ class Sessions:
                 self._send(name, FRAME, greeting.packet)
 
     def _own_greeting(self, index: bytes) -> bytes:
-        """The number grows with the time, and with each greeting."""
+        """The handshake's payload. Its number increases with the clock and with each handshake."""
         self._number = max(self._number + 1, int(time.time()) << 20)
         return pack([index, self._boot, LEVEL, self._number])
 
@@ -251,7 +251,7 @@ class Sessions:
             return  # The hello was repeated, and so was its answer.
         if len(packet) > HANDSHAKE_BYTES_MAX:
             raise Garbage("a welcome that is too long")
-        # Of a copy: after a forged welcome the true one still counts.
+        # Use a copy, so that a forged welcome does not spoil the state for the real one.
         handshake = copy(greeting.handshake)
         their_index, boot, level, _ = _GREETING(unpack(handshake.read(packet[10:])))
         del self._greetings[greeting.peer]
@@ -275,20 +275,20 @@ class Sessions:
             self._sessions.pop(each.index, None)
 
     def _confirm(self, session: Session, way: int) -> None:
-        """The other side speaks on it: it is good for both."""
+        """Mark a session as confirmed, because the peer has sent a packet on it."""
         session.is_confirmed = True
         self._supersede(session)
         if session.hello:
             self._flush(session, way)
 
     def _supersede(self, session: Session) -> None:
-        """What earlier boots of its gateway said is over."""
+        """Drop the sessions with earlier instances of the same gateway."""
         for old in [each for each in self._sessions.values() if each.peer == session.peer]:
             if old.boot != session.boot and old.made_s <= session.made_s:
                 del self._sessions[old.index]
 
     def _flush(self, session: Session, way: int) -> None:
-        """Send what waited for the session; if nothing did, something empty: it confirms the session."""
+        """Send the queued payloads, or an empty one, which confirms the session to the peer."""
         waiting = self._waiting.pop(session.peer, deque())
         for kind, payload in waiting:
             self._send(session.peer, kind, session.seal(kind, payload))
