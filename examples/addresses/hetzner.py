@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
-"""Has a Hetzner Cloud Floating IP lead to this server: for `[addresses] by = "command"`.
+"""Assigns a Hetzner Cloud Floating IP to this server, for `[addresses] by = "command"`.
 
     command = ["/usr/local/sbin/hetzner.py", "--server", "42", "--token-file", "/etc/gossipsa/token"]
 
-gossipsa adds `take ADDRESS EPOCH` or `leave ADDRESS`. `--server` is the ID of this server, the token needs
-read and write permission. Nothing is to be done to leave an address: whoever takes it has it assigned.
+gossipsa appends `take ADDRESS EPOCH` or `leave ADDRESS`. `--server` is the ID of this server. The token needs
+read and write permission. `leave` does nothing, because the next gateway reassigns the address to itself.
 
-An assignment is an action that runs for a while; this waits for its end. What the API says to be passing (too
-many requests, another action that runs, a gateway or backend in trouble) is tried again until the time is up:
-keep `command_timeout_ms` above `--seconds`.
+The API assigns addresses asynchronously, and this script waits for the result. It retries temporary errors,
+such as rate limits, locks and server errors, for `--seconds`. Keep `command_timeout_ms` above that time.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ class ApiError(Exception):
     """The API refused a request.
 
     Attributes:
-        code: its word for the reason.
+        code: the API's error code.
     """
 
     def __init__(self, code: str, message: str) -> None:
@@ -57,7 +56,7 @@ class ApiError(Exception):
 
 
 class Api:
-    """Asks until there is an answer, or the time is up."""
+    """An API client that retries temporary errors until its deadline."""
 
     def __init__(self, endpoint: str, token: str, *, seconds: float) -> None:
         self._endpoint = endpoint
@@ -65,7 +64,7 @@ class Api:
         self._end_s = time.monotonic() + seconds
 
     def request(self, method: str, path: str, body: object = None) -> Any:
-        """The answer, decoded. Raises ApiError."""
+        """Sends a request and returns the decoded answer. Raises ApiError."""
         for pause_s in self._pauses():
             try:
                 return self._request_once(method, path, body)
@@ -76,7 +75,7 @@ class Api:
         raise AssertionError("pauses do not end")
 
     def wait_for(self, action: Any) -> None:
-        """Until an action has ended. Raises ApiError."""
+        """Waits until an action has finished. Raises ApiError."""
         for pause_s in self._pauses():
             if action["status"] == "success":
                 return
@@ -112,7 +111,7 @@ class Api:
 
 
 def take(api: Api, address: str, server: int) -> None:
-    """Have an address lead to a server. Raises ApiError."""
+    """Assigns an address to a server. Raises ApiError."""
     found = find(api, address)
     if found["server"] == server:
         return
@@ -121,13 +120,13 @@ def take(api: Api, address: str, server: int) -> None:
             api.request("POST", f"/floating_ips/{found['id']}/actions/assign", {"server": server})["action"]
         )
     except ApiError as error:
-        # An earlier try may have done it.
+        # An earlier attempt may have succeeded.
         if error.code != ALREADY_ASSIGNED or find(api, address)["server"] != server:
             raise
 
 
 def find(api: Api, address: str) -> Any:
-    """The Floating IP with an address; of IPv6 they are networks. Raises ApiError."""
+    """The Floating IP that contains an address; an IPv6 Floating IP is a network. Raises ApiError."""
     page: int | None = 1
     while page is not None:
         answer = api.request("GET", f"/floating_ips?per_page={_PAGE}&page={page}")
@@ -139,10 +138,10 @@ def find(api: Api, address: str) -> Any:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Has a Floating IP lead to this server.")
-    parser.add_argument("--server", type=int, required=True, help="its ID")
+    parser = argparse.ArgumentParser(description="Assign a Floating IP to this server.")
+    parser.add_argument("--server", type=int, required=True, help="the ID of this server")
     parser.add_argument("--token-file", type=Path, required=True)
-    parser.add_argument("--seconds", type=float, default=9.0, help="give up after so long, default: 9")
+    parser.add_argument("--seconds", type=float, default=9.0, help="give up after this time (default: 9)")
     parser.add_argument("--endpoint", default=ENDPOINT)
     parser.add_argument("action", choices=("take", "leave"))
     parser.add_argument("address")
