@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+import time
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from gossipsa.cli import main
+from gossipsa.client.door_keeper import Answer
+from gossipsa.client.report import ClientReport, ConnectionReport
 from tests.reference.json_shapes import assert_documented
 from tests.test_cli import STATUS, config, daemon_answering, enrol  # noqa: F401
 
@@ -47,3 +50,12 @@ def test_commands_print_json(
     )
     assert (shown["mesh"], [each["name"] for each in shown["issued"]]) == ("m", ["a"])
     assert asked == ["drain", "drain", "undrain"], "a dry run hands nothing over"
+
+
+def test_client_agent_prints_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    connection = ConnectionReport(name="vpn", gateway="192.0.2.10", others=(), answer=Answer.GIVEN)
+    report = ClientReport(connections=(connection,), written_s=time.monotonic())
+    (tmp_path / "status.json").write_bytes(msgspec.json.encode(report))
+    (tmp_path / "client.toml").write_text('status_file = "status.json"')
+    output = printed(capsys, "client", "status", "--json", "--config", str(tmp_path / "client.toml"))
+    assert json.loads(output)["connections"][0]["name"] == "vpn"

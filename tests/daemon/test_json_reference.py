@@ -25,13 +25,14 @@ COMMANDS = (
     "addresses",
     "rehearse",
     "metrics",
+    "rehearse --for-real client-0001",
 )
 
 
 async def test_outputs_have_the_documented_fields(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     async with four_gateways(tmp_path) as (host, *_):
         printed = {}
-        for command in COMMANDS:
+        for command in (*COMMANDS, f"renew {host.files.configuration.with_suffix('.identity')}"):
             arguments = [*command.split(), "--json", "--config", str(host.files.configuration)]
             await trio.to_thread.run_sync(main, arguments)
             printed[command] = capsys.readouterr().out

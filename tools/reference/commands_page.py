@@ -111,13 +111,17 @@ def _form(action: argparse.Action) -> str:
     return f"{', '.join(action.option_strings)} {forms.get(action.nargs, value)}".strip()
 
 
+def _starts_with_choice(text: str, action: argparse.Action) -> bool:
+    return text.split(maxsplit=1)[0].rstrip(":,") in (action.choices or ())
+
+
 def _row(name: str, parser: argparse.ArgumentParser, action: argparse.Action) -> tuple[str, str]:
     if not action.help:
         raise UndocumentedError(f"`{_form(action)}` of `gossipsa {name}` needs a help text")
     text = action.help % {"default": action.default}
     # Program names keep their lower case.
     if not text.startswith(("charon", "gossipsa", "strongSwan")):
-        text = text if action.choices and not action.option_strings else text[0].upper() + text[1:]
+        text = text if _starts_with_choice(text, action) else text[0].upper() + text[1:]
     text = f"{text.removesuffix('.')}."
     for group in parser._mutually_exclusive_groups:
         others = [f"`{each.option_strings[0]}`" for each in group._group_actions if each is not action]
