@@ -291,3 +291,7 @@ class Report(Effect, frozen=True):
     client: ClientId | None = None
     detail: str = ""
     count: int = 1
+
+
+OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset({NoteClientNetworks})
+"""Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

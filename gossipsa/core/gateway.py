@@ -12,7 +12,7 @@ from random import Random
 
 from gossipsa.core import inputs
 from gossipsa.core.clients import Clients
-from gossipsa.core.effects import Effect, Report, SendDatagram
+from gossipsa.core.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.emptying import Emptying
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
@@ -56,6 +56,7 @@ class Gateway:
         entropy: returns that many unpredictable bytes, for keys, nonces and cookies.
         remembered: where members of the mesh were reached by an earlier boot.
         called_owners: whose clients an earlier boot told to come, before it ended.
+        optional_effects: those of `effects.OPTIONAL_EFFECTS` that the driver handles.
 
     Attributes:
         inspection: what an operator may see. It changes nothing.
@@ -74,11 +75,12 @@ class Gateway:
         entropy: Callable[[int], bytes],
         remembered: tuple[Endpoint, ...] = (),
         called_owners: tuple[Holder, ...] = (),
+        optional_effects: frozenset[type[Effect]] = frozenset(),
     ) -> None:
         self._settings = settings
         self._keyring = keyring
         me = Holder(keyring.name, boot)
-        self._outbox = Outbox()
+        self._outbox = Outbox(ignored=OPTIONAL_EFFECTS - optional_effects)
         self._counts: Counter[str] = Counter()
         self._own_metadata = OwnMetadata(settings)
         self._emptying = Emptying(absence_ns=settings.takeover.ike_daemon_absence_ns)

@@ -12,7 +12,7 @@ import msgspec
 import trio
 
 from gossipsa.config import Configuration
-from gossipsa.core.effects import Report
+from gossipsa.core.effects import OPTIONAL_EFFECTS, Report
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.inputs import (
     ClientChanged,
@@ -121,6 +121,7 @@ class Service:
             entropy=os.urandom,
             remembered=read_members(configuration.state_directory),
             called_owners=read_called_owners(configuration.state_directory),
+            optional_effects=OPTIONAL_EFFECTS,
         )
         self._seeds = SeedResolver(
             lambda: self._reloader.configuration,

@@ -26,6 +26,7 @@ IN_A_DECODER = {
     "config_table.py",
     "daemon/admin.py",
     "daemon/admin_client.py",
+    "demo/happenings.py",
     "guards/formats.py",
     "host_setup/configuration_plan.py",
     "host_setup/toml_edit.py",

@@ -27,6 +27,7 @@ MAY_ASK_FOR_THE_DATE = {
     "daemon/event_log.py": "lines of the log",
     "kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
     "cli/authority_commands.py": "which identities count",
+    "demo/mesh_authority.py": "from when to when the demo's identities are valid",
     "cli/times.py": "when something was, for those who look at it",
     "cli/join.py": "whether the identity in a token is valid",
     "diagnosis/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
