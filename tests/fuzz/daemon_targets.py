@@ -38,6 +38,7 @@ from gossipsa.key_files import (
     trust_list_text,
 )
 from gossipsa.page.server import decode_wish
+from gossipsa.seeds import parse_seed
 from gossipsa.state_files import (
     CALLED_FILE,
     MEMBERS_FILE,
@@ -362,6 +363,15 @@ def _operator() -> Iterator[Target]:
         seeds=(b"192.0.2.1:7946", b"[2001:db8::1]:7946"),
         input_bytes_max=_FILE_BYTES_MAX,
         covers=(name_of(parse_endpoint),),
+        syntax=Syntax.TEXT,
+    )
+    yield Target(
+        name="seed-text",
+        run=lambda data: parse_seed(data.decode(errors="replace")),
+        refuses=(ValueError,),
+        seeds=(b"192.0.2.1", b"[2001:db8::1]:7946", b"vpn.example.net:7946"),
+        input_bytes_max=_FILE_BYTES_MAX,
+        covers=(name_of(parse_seed),),
         syntax=Syntax.TEXT,
     )
     example = _EXAMPLE.read_bytes()

@@ -40,6 +40,7 @@ def all_targets() -> dict[str, Target]:
 
 NOT_DECODERS = {
     "gossipsa.diagnosis.charon_facts:read_charon": "reads by the VICI codec, which has targets",
+    "gossipsa.cli.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.wire.handshake:Cipher.open": "a protocol: its classes have targets, as those below",
     "gossipsa.wire.handshake:Handshake.open_hello": "a protocol",
     "gossipsa.wire.handshake:HeardHello.answer": "a protocol",
