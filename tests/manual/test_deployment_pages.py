@@ -1,12 +1,14 @@
 """Quick checks of the pages that the acceptance lab follows."""
 
+import shlex
 import shutil
 import subprocess
 
 import pytest
 
+from gossipsa.cli.commands import build_parser
 from tests.lab.acceptance.drill import DEPLOYMENTS, SWITCH_OVER
-from tests.lab.acceptance.manual import Edit, File
+from tests.lab.acceptance.manual import Command, Edit, File
 
 
 def final_files(name):
@@ -27,6 +29,15 @@ def test_every_step_names_a_host_of_the_deployment(name):
     deployment = DEPLOYMENTS[name]
     hosts = {"authority", *(each.name for each in (*deployment.gateways, *deployment.page_users))}
     assert {step.host for steps in deployment.sections().values() for step in steps} == hosts
+
+
+@pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_gossipsa_accepts_the_options_of_every_command(name):
+    parser = build_parser()
+    steps = [step for steps in DEPLOYMENTS[name].sections().values() for step in steps]
+    commands = [shlex.split(step.text.replace("\\\n", "")) for step in steps if isinstance(step, Command)]
+    parsed = [parser.parse_args(arguments) for program, *arguments in commands if program == "gossipsa"]
+    assert parsed
 
 
 @pytest.mark.parametrize(
