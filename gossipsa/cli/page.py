@@ -1,4 +1,4 @@
-"""`gossipsa page`: the live page of the mesh, for a browser."""
+"""`gossipsa page`: serves the web page of the mesh."""
 
 from __future__ import annotations
 
@@ -17,13 +17,14 @@ _KEY_BYTES = 16
 
 
 def add_page(parser: argparse.ArgumentParser) -> None:
+    """Adds the arguments of the command."""
     add_config(parser)
     parser.add_argument(
         "--listen",
         type=_endpoint,
         default=DEFAULT_LISTEN,
         metavar="ADDRESS:PORT",
-        help=f"default: {DEFAULT_LISTEN}, for this host alone",
+        help=f"where to serve the page (default: {DEFAULT_LISTEN}, reachable from this host only)",
     )
     parser.set_defaults(command=_page)
 
@@ -40,16 +41,16 @@ def _page(options: argparse.Namespace) -> None:
     from gossipsa.page.watch import MeshWatch  # noqa: PLC0415
 
     listen: Endpoint = options.listen
-    # A file that is not there is said here, and not in the browser.
+    # Report a missing configuration file now, rather than later in the browser.
     admin_socket(options.config)
     watch = MeshWatch(partial(ask, options.config))
     with PageServer(listen, watch, key=secrets.token_urlsafe(_KEY_BYTES)) as server:
-        print(f"open {server.address} in a browser. Ctrl-C ends the page")
+        print(f"Open {server.address} in a browser. Press Ctrl-C to stop.")
         if listen.address.is_loopback:
             here = Endpoint(listen.address, server.port)
-            print(f"from another host: ssh -L {here.port}:{here} GATEWAY, then the same address there")
+            print(f"From another host, run `ssh -L {here.port}:{here} GATEWAY`, then open the same URL.")
         else:
-            what = "names and addresses of clients travel unencrypted: let a VPN or a firewall guard them"
+            what = "the page sends clients' identities and addresses without TLS: use a trusted network only"
             print(warning(what), file=sys.stderr)
         sys.stdout.flush()
         server.serve_forever()

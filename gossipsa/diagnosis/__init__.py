@@ -1,1 +1,1 @@
-"""What is wrong on a gateway and in its mesh: facts are gathered first, and judged without any IO."""
+"""The checks of `gossipsa doctor`. Facts are gathered first, and then evaluated without IO."""

@@ -33,16 +33,16 @@ _NO_ROUTE = frozenset({errno.ENETUNREACH, errno.EHOSTUNREACH, errno.EACCES, errn
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InterfaceAddress:
-    """An address that others may reach."""
+    """An address of this host that other hosts may be able to reach."""
 
     address: IpAddress
     interface: str
     has_default_route: bool
-    """True if the interface leads to the rest of the world."""
+    """True if the interface has a default route."""
 
     @property
     def is_private(self) -> bool:
-        """True if a NAT has to be between it and the internet."""
+        """True for a private address, which reaches the internet only through NAT."""
         return any(self.address in network for network in _PRIVATE)
 
 

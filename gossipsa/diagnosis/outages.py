@@ -1,6 +1,6 @@
-"""Who is not served, and what became of the clients of dead gateways, as one gateway knows it.
+"""Tracks what happened to the clients of dead gateways, and which of them have no new owner yet.
 
-No IO: the core notes here what it reports, and whoever watches the mesh asks.
+No IO: the core records its events here, and the web page queries the result.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from gossipsa.takeover.states import State
 
 TAKEOVERS_MAX = 8
 COURSES_MAX = 8_192
-"""Of all takeovers: as many as fit into one answer."""
+"""How many clients' timelines are kept across all takeovers. This many fit into one answer."""
 NAMED_MAX = 64
 MOVING, SILENT = "moving", "silent"
-"""Beside the words of `obstacles.py`: the client is being taken over, or was called and did not answer."""
+"""Reasons besides those of `obstacles.py`: the client is being taken over, or ignored the redirect."""
 _MOMENTS_MAX = 32
 _ID_DIGITS = 12
 _VERDICTS = frozenset({"gateway-failed", "takeover-begun", "takeover-vetoed"})
@@ -47,22 +47,22 @@ class _Takeover:
         """False while the gateway is only suspected."""
         self.moments: list[tuple[int, Report]] = []
         self.courses: dict[ClientId, list[int | None]] = {}
-        """When each client was called, served and held first."""
+        """When each client was first redirected, first served, and first failed."""
         self.untold = 0
 
 
 class Takeovers:
-    """Remembers the latest takeovers, client by client. Times are of the core's clock."""
+    """Remembers the latest takeovers, client by client. Times use the core's clock."""
 
     def __init__(self, own: GatewayName) -> None:
         self._own = own
         self._known: dict[str, _Takeover] = {}
 
     def note(self, report: Report, *, takeover: str, now_ns: int) -> None:
-        """Something was reported.
+        """Record an event.
 
         Args:
-            takeover: to which takeover it belongs; empty for none.
+            takeover: the ID of the takeover that the event belongs to; empty for none.
         """
         if not takeover or report.gateway is None:
             return
@@ -88,7 +88,7 @@ class Takeovers:
             course[step] = now_ns
 
     def accounts(self, *, now_ns: int) -> tuple[TakeoverAccount, ...]:
-        """Of gateways that were taken for dead; the oldest first."""
+        """The takeovers of gateways that were declared dead, oldest first."""
 
         def ago_s(at_ns: int | None) -> float | None:
             return None if at_ns is None else round((now_ns - at_ns) / 1e9, 3)
@@ -115,7 +115,7 @@ class Takeovers:
         )
 
     def _forget_some(self) -> None:
-        """Suspicions that came to nothing go first."""
+        """Drop the oldest takeovers, starting with suspicions that were refuted."""
         while len(self._known) > TAKEOVERS_MAX:
             names = [name for name, known in self._known.items() if not known.has_verdict]
             oldest = next(name for name in (*names, *self._known) if name != next(reversed(self._known)))
@@ -125,11 +125,10 @@ class Takeovers:
 def find_unserved(
     takeovers: Iterator[tuple[ClientId, State]], *, own: GatewayName, mesh: MeshView, store: RecordStore
 ) -> Iterator[Unserved | None]:
-    """The clients whose gateway is dead, and that no other one serves yet. Yields None after each takeover,
-    and the result last: others may have a turn in between.
+    """Find the clients whose owner is dead, and that have no new owner yet.
 
-    Every holder of a copy knows of a client. The first living one counts it, so that the numbers of all
-    gateways together are right.
+    Yields None after each client, so that other tasks can run, and the result last. Every replica knows the
+    client, but only the first live one counts it, so the counts of all gateways can be added.
     """
     counts: dict[str, Counter[str]] = {}
     held: list[ClientId] = []
@@ -141,7 +140,7 @@ def find_unserved(
     for client, state in tuple(takeovers):
         yield None
         kept = store.peek(client)
-        # A living owner has it moved by plan, and serves it meanwhile.
+        # If the owner is alive, this is a switchover, and the owner still serves the client.
         if kept is None or is_there(Holder(kept.owner, kept.epoch.boot)):
             continue
         is_held = state is State.HELD

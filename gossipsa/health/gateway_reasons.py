@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from gossipsa.core.emptying import Reason as DrainReason
-from gossipsa.diagnosis.examination import Check
+from gossipsa.diagnosis.examination import Check, named
 from gossipsa.health.conditions import Condition, Reason, reason
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus, MemberStatus
@@ -44,6 +44,21 @@ def mesh_reasons(status: GatewayStatus) -> Iterator[Reason]:
         yield from _member_reasons(member, observer=status.name)
     yield from _identity_reasons(status)
     yield from _address_reasons(status)
+
+
+def partition_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
+    """Gateways that are up as the first gateway sees them, but that others have declared dead."""
+    own = statuses[0]
+    up = {own.name, *(member.name for member in own.members if member.state == "alive")}
+    observers: dict[str, list[str]] = {}
+    for status in statuses[1:]:
+        for member in peers(status):
+            if member.state == "failed" and member.name in up:
+                observers.setdefault(member.name, []).append(status.name)
+    for name, names in observers.items():
+        cause = f"is up as seen from {own.name}, but was declared dead by {named(sorted(names))}"
+        remedy = "if this lasts more than a few seconds, check the network between these gateways"
+        yield reason(Condition.GATEWAY_DOWN, Check.MESH, name, cause, remedy)
 
 
 def own_reasons(status: GatewayStatus) -> Iterator[Reason]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from enum import StrEnum
 
 import msgspec
@@ -17,7 +17,7 @@ from gossipsa.health.client_reasons import (
     unserved_reasons,
 )
 from gossipsa.health.conditions import Condition, Reason, Severity, reason
-from gossipsa.health.gateway_reasons import UP_STATES, mesh_reasons, own_reasons, peers
+from gossipsa.health.gateway_reasons import UP_STATES, mesh_reasons, own_reasons, partition_reasons, peers
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
 
@@ -104,7 +104,13 @@ def assess(
         # Without a daemon nothing fails over, whatever the problem is.
         found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
     unchecked = (*unchecked, *_older_reports(others or ()))
-    reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved)])
+    explained = {
+        name
+        for each in found
+        if (each.check, each.condition) == (Check.CHARON, Condition.GATEWAY_FAULT)
+        for name in each.gateways
+    }
+    reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
     counts = [count_protected(each) for each in statuses]
     members = [member for member in peers(status) if member.state != "left"] if status else []
     health = Health(
@@ -122,12 +128,20 @@ def assess(
 
 
 def status_reasons(
-    statuses: Sequence[GatewayStatus], *, unserved: Iterable[Unserved] | None = None
+    statuses: Sequence[GatewayStatus],
+    *,
+    unserved: Iterable[Unserved] | None = None,
+    explained: Container[str] = (),
 ) -> Iterator[Reason]:
-    """The reasons that follow from the statuses, without their findings. The first one's view counts."""
+    """The reasons that follow from the statuses, without their findings. The first one's view counts.
+
+    Args:
+        explained: gateways for which a finding already says what is wrong with charon.
+    """
     if not statuses:
         return
     yield from mesh_reasons(statuses[0])
+    yield from partition_reasons(statuses)
     yield from stranded_reasons(statuses)
     answering = {status.name for status in statuses}
     for member in peers(statuses[0]):
@@ -138,7 +152,7 @@ def status_reasons(
     for status in statuses:
         yield from own_reasons(status)
         yield from protection_reasons(status)
-        if status.rehearsal is not None and status.rehearsal.obstacle:
+        if status.rehearsal is not None and status.rehearsal.obstacle and status.name not in explained:
             cause = f"no client can fail over: {status.rehearsal.obstacle.partition(': ')[2]}"
             remedy = "run `gossipsa doctor` there"
             yield reason(Condition.GATEWAY_FAULT, Check.CHARON, status.name, cause, remedy)

@@ -1,1 +1,1 @@
-"""The live page: what a gateway knows of its mesh, for a browser. It only asks, as the commands do."""
+"""The web page of the mesh. Like the commands, it gets its data from a daemon's admin socket."""

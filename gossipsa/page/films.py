@@ -1,4 +1,4 @@
-"""Takeovers as films: what each gateway saw of one, put together on one time line."""
+"""Merges the gateways' accounts of each takeover into one timeline, which the page can replay."""
 
 from __future__ import annotations
 
@@ -7,60 +7,60 @@ from collections.abc import Iterable
 import msgspec
 
 from gossipsa.cli.event_phrases import phrase
-from gossipsa.plain_text import plain
+from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientCourse, TakeoverAccount
 
 _FEW = 2
-"""So few gateways have nobody to agree with."""
+"""In a mesh this small, no second gateway can confirm a failure."""
 _AFTER_S = 0.2
 _LENGTH_S_MAX = 60.0
 
 
 class Moment(msgspec.Struct, frozen=True, array_like=True):
-    """Something that a gateway said about the dead one."""
+    """An event that a gateway reported about the dead gateway."""
 
     at_s: float
-    """From the beginning of the film."""
+    """Seconds from the start of the timeline."""
     own: str
     text: str
 
 
 class Course(msgspec.Struct, frozen=True, array_like=True):
-    """One client, in seconds from the beginning. None for what did not happen."""
+    """When one client was redirected, served or failed, in seconds from the start; None if it was not."""
 
     called_s: float | None
     served_s: float | None
     held_s: float | None
     taker: int
-    """Its place in `Film.takers`."""
+    """The index in `Film.takers` of the standby that worked on the client."""
 
 
 class Film(msgspec.Struct, frozen=True, kw_only=True):
-    """One takeover."""
+    """The timeline of one takeover."""
 
     takeover: str
     gateway: str
-    """The dead one."""
+    """The dead gateway."""
     begins: float
     """Unix seconds, by the clock of the host that serves the page."""
     length_s: float
     takers: tuple[str, ...]
     moments: tuple[Moment, ...]
     clients: tuple[Course, ...]
-    """In the order in which they were called."""
+    """In the order in which they were redirected."""
     untold: int
-    """Further clients, of which nobody remembers when they moved."""
+    """How many more clients there were, whose times the gateways did not keep."""
     is_vetoed: bool
-    """The gateway's IKE daemon lives, and goes on serving its clients."""
+    """True if charon on the gateway still answered, so that its clients stayed there."""
 
     @property
     def served(self) -> int:
-        """Clients that another gateway took over."""
+        """How many clients another gateway took over."""
         return sum(course.served_s is not None for course in self.clients)
 
 
 def make_films(accounts: Iterable[TakeoverAccount], *, gateways: int, now: float) -> tuple[Film, ...]:
-    """One film for each takeover in which clients were at stake, the latest last.
+    """One timeline for each takeover that concerned clients, oldest first.
 
     Args:
         gateways: how many were asked for accounts.
@@ -69,7 +69,7 @@ def make_films(accounts: Iterable[TakeoverAccount], *, gateways: int, now: float
     by_takeover: dict[str, list[TakeoverAccount]] = {}
     for account in accounts:
         by_takeover.setdefault(account.takeover, []).append(account)
-    # A gateway that was cut off alone has taken all others for dead.
+    # An isolated gateway declares all others dead. Ignore failures that no second gateway saw.
     agreed = (together for together in by_takeover.values() if len(together) > 1 or gateways <= _FEW)
     films = (_make_film(together, now) for together in agreed)
     worthy = (film for film in films if film.clients or film.is_vetoed)
@@ -120,7 +120,7 @@ def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
 
 
 def _courses(accounts: list[TakeoverAccount]) -> list[tuple[str, ClientCourse]]:
-    """Of each client that of the gateway which got furthest with it, and that gateway."""
+    """For each client, the standby that got furthest with it, and that standby's times."""
     best: dict[str, tuple[str, ClientCourse]] = {}
     for account in accounts:
         for course in account.clients:
@@ -143,7 +143,7 @@ def _times(course: Course) -> list[float]:
 
 
 def _length_s(clients: list[Course], moments: list[Moment]) -> float:
-    """To the last client that moved. Who was found an hour later is not waited for."""
+    """The time until the last client moved, capped so that a late one does not stretch the replay."""
     ends = [at_s for course in clients for at_s in _times(course)] or [moment.at_s for moment in moments]
     return round(min(max(ends, default=0.0) + _AFTER_S, _LENGTH_S_MAX), 3)
 
@@ -151,5 +151,5 @@ def _length_s(clients: list[Course], moments: list[Moment]) -> float:
 def _say(event: str, gateway: str, count: int, detail: str) -> str:
     text = phrase(event, gateway)
     if event == "takeover-begun":
-        text = f"{text}: {count} copies here"
+        text = f"{text}: {plural(count, 'copy', 'copies')} on this gateway"
     return plain(f"{text} ({detail})" if detail else text)

@@ -1,8 +1,7 @@
-"""The page over HTTP, for one operator and his browser.
+"""Serves the web page over HTTP.
 
-Whoever opens it needs the key in its address: other users of the host can connect to loopback too, and so can
-any page that the operator's browser has open. Names in the `Host` header are refused: a page elsewhere could
-have its own name lead here (DNS rebinding), which it cannot do with an address.
+Each URL must contain an access key, because other local users, and any site that the operator's browser has
+open, can also connect to loopback. Host names in the `Host` header are refused, which prevents DNS rebinding.
 """
 
 from __future__ import annotations
@@ -11,6 +10,7 @@ import hmac
 import logging
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from importlib.resources import files
@@ -32,6 +32,11 @@ _TYPES = {
     "index.html": "text/html; charset=utf-8",
     "page.css": "text/css; charset=utf-8",
     "page.js": "text/javascript; charset=utf-8",
+    "dom.js": "text/javascript; charset=utf-8",
+    "map.js": "text/javascript; charset=utf-8",
+    "graphs.js": "text/javascript; charset=utf-8",
+    "clients.js": "text/javascript; charset=utf-8",
+    "events.js": "text/javascript; charset=utf-8",
     "film.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
 }
@@ -48,23 +53,24 @@ _HEADERS = {
 }
 _IDLE_S = 30.0
 _CONNECTIONS_MAX = 64
-"""A browser has six."""
+"""A browser opens about six."""
+_SAMPLING_S = 5.0
 _BODY_BYTES_MAX = 4_096
 _SEARCH_CHARACTERS_MAX = 512
 
 
 class Playground(Protocol):
-    """A mesh that is there to be harmed: a demonstration, or a simulation. Real gateways have none."""
+    """A demo or simulated mesh whose gateways the page may kill or pause. Real gateways have none."""
 
     def actions(self) -> Mapping[str, tuple[str, ...]]:
-        """By gateway, what can be done to it now."""
+        """By gateway, the actions that are possible now."""
 
     def act(self, action: str, gateway: str) -> None:
-        """Does one of them. Raises GossipsaError."""
+        """Perform an action. Raises GossipsaError."""
 
 
 class Wish(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What somebody clicked."""
+    """A playground action that the user clicked."""
 
     action: str
     gateway: str
@@ -80,14 +86,14 @@ class _RefusedError(GossipsaError):
 
 
 class PageServer(ThreadingTCPServer):
-    """Listens from the start; `serve_forever` answers.
+    """The page's HTTP server. It listens once it is created, and answers in `serve_forever`.
 
     Args:
-        key: stands in the address of the page.
+        key: the access key in the page's URL.
         playground: without it the page is read-only.
 
     Raises:
-        ConfigurationError: the address cannot be had.
+        ConfigurationError: cannot listen on the address.
     """
 
     allow_reuse_address = True
@@ -109,22 +115,38 @@ class PageServer(ThreadingTCPServer):
             super().__init__((str(listen.address), listen.port), _Handler)
         except OSError as error:
             raise ConfigurationError(
-                f"{listen} cannot be listened on: {error.strerror}. --listen names another address and port"
+                f"cannot listen on {listen}: {error.strerror}. Choose another address or port with --listen"
             ) from None
 
     @property
     def port(self) -> int:
-        """Where it listens, also if any port was asked for."""
+        """The actual port, which differs from the requested one if that was 0."""
         port: int = self.socket.getsockname()[1]
         return port
 
     @property
     def address(self) -> str:
-        """Where to point a browser."""
+        """The URL of the page."""
         return f"http://{Endpoint(self._listen.address, self.port)}/{self.key}/"
 
+    def serve_forever(self, poll_interval: float = 0.5) -> None:
+        """Answer requests until `shutdown`, and record the history even while no browser is open."""
+        stopped = threading.Event()
+        threading.Thread(target=self._record_history, args=(stopped,), daemon=True).start()
+        try:
+            super().serve_forever(poll_interval)
+        finally:
+            stopped.set()
+
+    def _record_history(self, stopped: threading.Event) -> None:
+        while not stopped.is_set():
+            # If the daemon does not answer, the history records that.
+            with suppress(GossipsaError):
+                self.watch.outlook()
+            stopped.wait(_SAMPLING_S)
+
     def process_request(self, request: Any, client_address: Any) -> None:
-        """Whoever has no key can connect, too."""
+        """Limit the number of connections, because connecting needs no access key."""
         if self._free.acquire(blocking=False):
             super().process_request(request, client_address)
         else:
@@ -137,8 +159,8 @@ class PageServer(ThreadingTCPServer):
             self._free.release()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A browser that went away is no news."""
-        logger.debug("connection of %s", client_address, exc_info=True)
+        """Browsers often close connections early, so log errors at debug level only."""
+        logger.debug("error on the connection from %s", client_address, exc_info=True)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -155,7 +177,7 @@ class _Handler(BaseHTTPRequestHandler):
         self._respond(self._post)
 
     def log_message(self, *_: object) -> None:
-        """The key is in each address."""
+        """Log nothing: every URL contains the access key."""
 
     def _respond(self, answer: Callable[[str, dict[str, list[str]]], tuple[str, bytes]]) -> None:
         status = HTTPStatus.OK
@@ -177,19 +199,19 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def _own_path(self) -> tuple[str, dict[str, list[str]]]:
-        """What is asked for below the key, and the query."""
+        """Check the host and the access key. Returns the rest of the path, and the query."""
         if not _is_address(self.headers.get("Host", "")):
             raise _RefusedError(
                 HTTPStatus.MISDIRECTED_REQUEST,
-                "This page answers only under an address or as localhost, as `gossipsa page` printed it.",
+                "Open this page by IP address or as localhost. Other host names are refused.",
             )
         target = urlsplit(self.path)
         _, key, *rest = (*target.path.split("/"), "")
         if not hmac.compare_digest(key.encode(), self.server.key.encode()):
             raise _RefusedError(
                 HTTPStatus.FORBIDDEN,
-                "The key is missing in this address, or of an earlier start. Open the whole address that "
-                "`gossipsa page` printed: without a key, all users of this host could look.",
+                "The access key in this URL is missing or out of date. Open the full URL that "
+                "`gossipsa page` printed. The key changes each time the command starts.",
             )
         return "/".join(rest).strip("/") or "index.html", parse_qs(target.query)
 
@@ -205,12 +227,13 @@ class _Handler(BaseHTTPRequestHandler):
             case "clients":
                 found = watch.clients()
             case "events":
-                after = query.get("after", ["0"])[0]
-                found = watch.events(int(after) if after.isdecimal() and len(after) < 16 else 0)
+                found = watch.events(_after(query))
+            case "history":
+                found = watch.history(_after(query))
             case "client":
                 about = query.get("about", [""])[0].strip()
                 if not 0 < len(about) <= _SEARCH_CHARACTERS_MAX:
-                    raise _RefusedError(HTTPStatus.BAD_REQUEST, "about: a name or an address")
+                    raise _RefusedError(HTTPStatus.BAD_REQUEST, "about: expected an identity or an address")
                 found = watch.explain(about)
             case "playground":
                 playground = self.server.playground
@@ -222,17 +245,22 @@ class _Handler(BaseHTTPRequestHandler):
     def _post(self, path: str, _: dict[str, list[str]]) -> tuple[str, bytes]:
         playground = self.server.playground
         if playground is None or path != "playground":
-            raise _RefusedError(HTTPStatus.METHOD_NOT_ALLOWED, "This page changes nothing.")
+            raise _RefusedError(HTTPStatus.METHOD_NOT_ALLOWED, "This page is read-only.")
         length = self.headers.get("Content-Length", "")
         if not length.isdecimal() or len(length) > 5 or int(length) > _BODY_BYTES_MAX:
-            raise _RefusedError(HTTPStatus.BAD_REQUEST, f"At most {_BODY_BYTES_MAX} bytes, and their number.")
+            raise _RefusedError(HTTPStatus.BAD_REQUEST, f"Content-Length must be 0 to {_BODY_BYTES_MAX}.")
         wish = decode_wish(self.rfile.read(int(length)))
         playground.act(wish.action, wish.gateway)
         return _JSON, b"{}"
 
 
+def _after(query: dict[str, list[str]]) -> int:
+    after = query.get("after", ["0"])[0]
+    return int(after) if after.isdecimal() and len(after) < 16 else 0
+
+
 def decode_wish(body: bytes) -> Wish:
-    """Reads what somebody clicked. Raises GossipsaError."""
+    """Decode a playground request. Raises GossipsaError."""
     try:
         return _WISH_DECODER.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -240,7 +268,7 @@ def decode_wish(body: bytes) -> Wish:
 
 
 def _is_address(host: str) -> bool:
-    """True for an IP address or `localhost`, with a port or without."""
+    """True for an IP address or `localhost`, with or without a port."""
     name = host.rpartition("]")[0].removeprefix("[") if host.startswith("[") else host.partition(":")[0]
     if name.lower() == "localhost":
         return True

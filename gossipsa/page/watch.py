@@ -1,4 +1,4 @@
-"""Asks a gateway while somebody looks: each question once for all browsers, at most once a second."""
+"""Queries a daemon for the web page. All browsers share each answer, for at least a second."""
 
 from __future__ import annotations
 
@@ -19,18 +19,20 @@ from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.times import now_s
 from gossipsa.daemon.admin_client import DaemonRefusedError
 from gossipsa.daemon.event_levels import level_of
+from gossipsa.errors import GossipsaError
 from gossipsa.page.films import Film, make_films
+from gossipsa.page.history import History, Sample, sample_of
 from gossipsa.page.outlook import Outlook, look_out
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus, GatewayStatus, TakeoverAccount, Unserved
 
 T = TypeVar("T")
 Ask = Callable[..., dict[str, Any]]
-"""Asks a daemon for something by its name, with arguments, as over the admin socket. Raises GossipsaError."""
+"""Sends an admin request, given its name and arguments, and returns the answer. Raises GossipsaError."""
 
 _INTERVAL_S = 1.0
 _OLD_S = 30.0
-"""A takeover that began earlier changes little."""
+"""A takeover that is older than this rarely changes, so it is queried less often."""
 _EVENTS_KEPT = 500
 _LEVELS = {10: "info", 20: "info", 30: "warning", 40: "problem"}
 
@@ -43,12 +45,14 @@ class PageEvent(msgspec.Struct, frozen=True, kw_only=True):
     """Unix seconds."""
     level: str
     own: str
-    """Who reported it."""
+    """The gateway that reported the event."""
     event: str
     text: str
     client: str = ""
-    """Its identity, or the beginning of its id."""
+    """The client's identity, or else the start of its ID."""
     takeover: str = ""
+    gateway: str = ""
+    """The other gateway that the event is about."""
 
 
 class ClientRow(msgspec.Struct, frozen=True, array_like=True):
@@ -60,13 +64,15 @@ class ClientRow(msgspec.Struct, frozen=True, array_like=True):
     remote: str
     owner: str
     copies: str
-    """Gateways that keep them."""
+    """The client's replicas."""
     trouble: str
-    """Why nobody could take it over, or perhaps not; empty if somebody could, or that is not known here."""
+    """Why the client is unprotected; empty if it is protected, or if that is not known here."""
+    protected: bool | None = None
+    """None for a client of another gateway: only the owner knows."""
 
 
 class _Kept(Generic[T]):
-    """An answer that serves everybody who asks within a while."""
+    """Caches an answer for an interval."""
 
     def __init__(self, find: Callable[[], T], interval_s: float = _INTERVAL_S) -> None:
         self._find = find
@@ -76,7 +82,7 @@ class _Kept(Generic[T]):
         self._found: T | None = None
 
     def expire(self) -> None:
-        """The next one who asks gets a new one."""
+        """Make the next `get` fetch a new answer."""
         self._due_s = 0.0
 
     def get(self) -> T:
@@ -84,21 +90,22 @@ class _Kept(Generic[T]):
             begun_s = time.monotonic()
             if self._found is None or begun_s >= self._due_s:
                 self._found = self._find()
-                # What takes long is asked half of the time at most.
+                # A slow query must not keep the daemon busy for more than half of the time.
                 ended_s = time.monotonic()
                 self._due_s = max(begun_s + self._interval_s, ended_s + (ended_s - begun_s))
             return self._found
 
 
 class MeshWatch:
-    """What the page shows. For any thread. Each method raises GossipsaError if nobody answers."""
+    """The page's data. Thread-safe. Queries raise GossipsaError if the daemon does not answer."""
 
     def __init__(self, ask: Ask) -> None:
         self._ask = ask
-        self._outlook = _Kept(self._look_out)
+        self._outlook = _Kept(self._look_out_and_record)
+        self._history = History()
         self._films = _Kept(self._make_films, interval_s=_OLD_S)
         self._seen: frozenset[tuple[str, str, str]] = frozenset()
-        """Who took whom for what."""
+        """Each gateway's view of each other gateway: observer, member and state."""
         self._filmed = 0.0
         """When the latest takeover began."""
         self._clients = _Kept(self._list_clients, interval_s=5.0)
@@ -108,24 +115,28 @@ class MeshWatch:
         self._number = 0
 
     def outlook(self) -> Outlook:
-        """Whether everybody is served, and the gateways."""
+        """The health summary and the gateways."""
         return self._outlook.get()
 
+    def history(self, after: float = 0.0) -> list[Sample]:
+        """The samples since a Unix time, oldest first. Each fresh `outlook` can add one."""
+        return self._history.since(after)
+
     def films(self) -> tuple[Film, ...]:
-        """The latest takeovers, the last one last."""
+        """The recent takeovers, oldest first."""
         return self._films.get()
 
     def clients(self) -> tuple[ClientRow, ...]:
-        """Those that the asked gateway serves, or has copies of."""
+        """The clients that the queried gateway serves, or has copies of."""
         return self._clients.get()
 
     def events(self, after: int) -> list[PageEvent]:
-        """What happened since an event that is known, the oldest first."""
+        """The events with a number above `after`, oldest first."""
         self._news.get()
         return [event for event in tuple(self._events) if event.number > after]
 
     def explain(self, text: str) -> dict[str, Any]:
-        """Everything about the clients that go by a name or an address."""
+        """What all gateways know about the clients with this identity, ID or address."""
         answers = msgspec.convert(self._ask("explain", about=text), MeshAnswers)
         clients = [
             {
@@ -140,6 +151,15 @@ class MeshWatch:
             for client in put_together(answers)
         ]
         return {"clients": clients, "asked": [*answers.answers], "silent": [*answers.silent, *answers.older]}
+
+    def _look_out_and_record(self) -> Outlook:
+        try:
+            outlook = self._look_out()
+        except GossipsaError:
+            self._history.add(sample_of(None, now=now_s()))
+            raise
+        self._history.add(sample_of(outlook, now=now_s()))
+        return outlook
 
     def _look_out(self) -> Outlook:
         answers = msgspec.convert(self._ask("members"), MeshAnswers)
@@ -159,6 +179,7 @@ class MeshWatch:
             unserved=[msgspec.convert(answer, Unserved) for answer in unserved],
             films=self.films(),
             now=now_s(),
+            not_asked=answers.not_asked,
         )
 
     def _make_films(self) -> tuple[Film, ...]:
@@ -176,7 +197,7 @@ class MeshWatch:
         return films
 
     def _hear_news(self) -> bool:
-        """Single clients are told only if something went wrong with them: there may be thousands."""
+        """Fetch new events. Routine events about single clients are skipped, as there may be thousands."""
         news, _ = self._stream.more()
         for unix_s, event in news:
             level = _LEVELS.get(level_of(event.event), "info")
@@ -194,6 +215,7 @@ class MeshWatch:
                     text=plain(f"{text} ({event.detail})" if event.detail else text),
                     client=plain(event.identity or event.client[:12]),
                     takeover=event.takeover,
+                    gateway=event.gateway,
                 )
             )
         return True
@@ -209,6 +231,7 @@ class MeshWatch:
                 client.owner,
                 ", ".join(client.replicas),
                 _trouble(client),
+                False if client.nat == "closed" else client.movable,
             )
             for client in clients
         )
@@ -217,4 +240,4 @@ class MeshWatch:
 def _trouble(client: ClientStatus) -> str:
     if client.movable is False:
         return plain("; ".join(client.refusals.values()) or client.unprotected_because)
-    return "its NAT may keep others out" if client.nat == "closed" else ""
+    return "its NAT may block the redirect" if client.nat == "closed" else ""

@@ -120,6 +120,13 @@ def test_finding_of_many_gateways_is_one_reason_whatever_their_order() -> None:
     assert assess(replace(WELL, findings=(problem(Check.POOLS, "unknown", ""),))).state == "degraded"
 
 
+def test_fault_of_charon_is_reported_once() -> None:
+    unfit = replace(WELL, rehearsal=replace(REHEARSAL, obstacle="ike-daemon: no plugin `ha`"))
+    assert [each.cause for each in assess(unfit).reasons] == ["no client can fail over: no plugin `ha`"]
+    finding = problem(Check.CHARON, "charon runs without `ha`", "restart charon")
+    assert [each.remedy for each in assess(unfit, findings=[finding]).reasons] == ["restart charon"]
+
+
 def test_clients_of_a_dead_gateway_are_counted_across_the_mesh() -> None:
     reports = [Unserved(counts={"c": {"silent": count}}, clients=()) for count in (2, 3)]
     health = assess(replace(DOWN, roles={"held": 5}), others=(), unserved=reports)

@@ -11,6 +11,7 @@ import pytest
 
 from gossipsa.diagnosis import frr
 from gossipsa.diagnosis.examination import Finding, NotChecked
+from gossipsa.diagnosis.examine import examine
 from tests.host_setup.conftest import Gateway
 
 BY_ROUTE = "--service-address 198.51.100.1 --address-method route"
@@ -55,6 +56,15 @@ def test_init_gives_the_reason_and_the_alternative(gateway: Gateway) -> None:
     assert 'FRR 10.3, and service addresses with `by = "route"` do not work' in said
     assert "loses the metric" in said
     assert "with BIRD or FRR 8" in said
+
+
+def test_doctor_reports_it_too(gateway: Gateway) -> None:
+    with running(gateway, "zebra", "10.3"):
+        init(gateway)
+        findings = examine(gateway.configuration, is_running=True).findings
+    assert [(each.check, each.severity) for each in findings if "FRR 10.3" in each.cause] == [
+        ("addresses", "problem")
+    ]
 
 
 def test_frr_counts_once_it_is_enabled(gateway: Gateway) -> None:

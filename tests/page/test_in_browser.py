@@ -21,7 +21,7 @@ _TEXT = "document.querySelector(arguments[0])?.textContent"
 def test_page_says_who_is_not_served_and_finds_a_client() -> None:
     with served(ToldMesh(dead=("edinburgh",), held=3).ask) as server, browser() as page:
         page.open(server.address, width=1280, height=900)
-        page.until(f"{_TEXT} === '3 clients are not served'", "#title")
+        page.until(f"{_TEXT}.startsWith('Critical: clients without service')", "#title")
         assert HOSTILE in page.until(_TEXT, "#unserved-rows")
         # From the top by keyboard alone: a link leads to the search.
         page.type("Tab", "Enter", HOSTILE, "Enter")
@@ -30,18 +30,31 @@ def test_page_says_who_is_not_served_and_finds_a_client() -> None:
 
         page.run("document.querySelector('#film-time').focus()")
         page.type("Home")
-        assert "0 of 40 clients served elsewhere" in page.until(_TEXT, "#film-says")
+        assert "0 of 40 clients taken over" in page.until(_TEXT, "#film-says")
         page.type(*["Right"] * 110)
-        assert "37 of 40 clients served elsewhere" in page.until(_TEXT, "#film-says")
+        assert "37 of 40 clients taken over" in page.until(_TEXT, "#film-says")
 
 
 @pytest.mark.parametrize("width", [360, 1280])
 def test_everything_has_a_name_and_fits(width: int) -> None:
-    mesh = ToldMesh(clients=2_000, dead=("edinburgh",), sites=2)
+    mesh = ToldMesh(clients=2_000, dead=("edinburgh",), sites=2, findings=True)
     with served(mesh.ask) as server, browser() as page:
         page.open(server.address, width=width, height=800)
         page.until("document.querySelectorAll('#gateways .card').length === 5")
         assert page.run("return document.querySelectorAll('#gateways .site').length") == 2
+        page.until("document.querySelectorAll('#clients tr').length === 200")
+        page.until("document.querySelectorAll('#graphs .line').length === 4")
+        assert page.run("return document.querySelectorAll('#warning-lines li').length") == 1
+        page.run("document.querySelector('.card[data-key=brussels] h4 button').click()")
+        assert page.until(_TEXT, "#map-says") == (
+            "If brussels failed now: amsterdam would take over 1667 clients; "
+            "copenhagen would take over 833 clients."
+        )
+        assert page.run("return document.querySelectorAll('#arrows .arrow').length") == 2
+        assert "192.0.2.100" in page.until(_TEXT, ".card[data-key=amsterdam] .addresses")
+        rows = "[...document.querySelectorAll('#events tr')].map((each) => each.lastChild.textContent)"
+        page.until(f"{rows}.length === 3")
+        assert page.run(f"return {rows}") == ["amsterdam, brussels, copenhagen, dublin"] * 3
         page.until("!document.querySelector('#film').hidden")
         unnamed = """return [...document.querySelectorAll('button, input, select, [tabindex="0"]')]
             .filter((each) => !(each.labels?.length || each.textContent.trim() || each.ariaLabel))

@@ -56,10 +56,10 @@ def test_page_is_for_who_has_the_key_and_comes_by_address() -> None:
             assert ask(server, f"/{KEY}/", host=host)[0] == 200
         for host in ("evil.example", "127.0.0.1.evil.example", "", "localhost.evil.example:7948"):
             status, text, _ = ask(server, f"/{KEY}/", host=host)
-            assert (status, "answers only under an address" in text) == (421, True)
+            assert (status, "by IP address or as localhost" in text) == (421, True)
         for path in ("/", "/outlook", "/other-key/", f"/{KEY}x/", "//", "/%00/"):
             status, text, _ = ask(server, path)
-            assert (status, "The key is missing" in text) == (403, True)
+            assert (status, "access key in this URL is missing" in text) == (403, True)
 
 
 def test_page_changes_nothing_and_takes_no_nonsense() -> None:
@@ -74,6 +74,7 @@ def test_page_changes_nothing_and_takes_no_nonsense() -> None:
             ("client?about=", 400),
             (f"client?about={'x' * 600}", 400),
             ("events?after=-1", 200),
+            ("history?after=nan", 200),
             ("events?after=9999999999999999999999", 200),
         ):
             assert ask(server, f"/{KEY}/{path}")[0] == expected, path
@@ -87,15 +88,19 @@ def test_browser_is_told_to_run_nothing_but_the_page() -> None:
     assert "unsafe" not in headers["Content-Security-Policy"]
     assert (headers["Cache-Control"], headers["Referrer-Policy"]) == ("no-store", "no-referrer")
     assert not re.search(r"<script(?! type=\"module\" src=)|<style| on\w+=| style=|https?://", text)
-    for name in ("page.js", "film.js"):
-        script = files("gossipsa.page").joinpath("assets", name).read_text()
+    scripts = [
+        each for each in files("gossipsa.page").joinpath("assets").iterdir() if each.name.endswith(".js")
+    ]
+    assert {each.name for each in scripts} <= set(server.assets)
+    for script in (each.read_text() for each in scripts):
         assert not re.search(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b", script)
 
 
 def test_names_come_as_text_and_keys_not_at_all() -> None:
     with served(ToldMesh(dead=("edinburgh",), held=2).ask) as server:
         outlook = read(server, "outlook")
-        assert outlook["title"] == "2 clients are not served"
+        assert outlook["title"].startswith("Critical: clients without service")
+        assert [sample["state"] for sample in read(server, "history?after=0")][:1] == ["critical"]
         assert HOSTILE in {client["identity"] for client in outlook["unserved"]}
         assert any(HOSTILE in row for row in read(server, "clients"))
         (film,) = read(server, "films")

@@ -6,7 +6,8 @@ from typing import Any
 
 import msgspec
 
-from gossipsa.diagnosis.examination import Check, problem
+from gossipsa.addresses.status import AddressStatus
+from gossipsa.diagnosis.examination import Check, warning
 from gossipsa.status import (
     ClientCourse,
     ClientExplanation,
@@ -22,10 +23,12 @@ from gossipsa.status import (
     Unserved,
     UnservedClient,
 )
+from gossipsa.wire.levels import LEVEL
 
 NAMES = ("amsterdam", "brussels", "copenhagen", "dublin", "edinburgh")
 HOSTILE = "<img src=x onerror=alert(1)>"
-"""What a client may call itself."""
+"""An identity that a client may choose."""
+_YEAR_S = 365 * 86_400
 
 
 class ToldMesh:
@@ -34,6 +37,7 @@ class ToldMesh:
     Args:
         dead: names of gateways that are dead.
         held: clients of the first dead gateway that did not answer.
+        findings: every gateway reports the same warning.
         sites: how many there are; 0 for one a gateway.
     """
 
@@ -77,7 +81,9 @@ class ToldMesh:
     def status(self, name: str) -> GatewayStatus:
         taken = self.clients * len(self.dead) // len(self.alive)
         clients = self.clients + taken
-        finding = problem(Check.PORTS, "nobody listens on UDP port 500", "start strongSwan")
+        finding = warning(Check.CLOCK, "the clock is not synchronised (NTP)", "run `chronyd`")
+        standbys = [other for other in self.alive if other != name][:2]
+        carried = dict(zip(standbys, (clients - clients // 3, clients // 3), strict=True))
         return GatewayStatus(
             name=name,
             boot="00" * 16,
@@ -86,8 +92,8 @@ class ToldMesh:
                 site=self._site(name),
                 zone="",
                 serial="00",
-                ends_s=1,
-                ends_in_s=1,
+                ends_s=_YEAR_S,
+                ends_in_s=_YEAR_S,
                 trust_version=1,
             ),
             members=tuple(self._member(name, other) for other in self.names if other != name),
@@ -95,11 +101,14 @@ class ToldMesh:
             copies={"2": clients - 3, "1": 3},
             roles={"owner": clients, "replica": 2 * clients},
             counts={},
-            version="0.1.0",
-            rehearsal=Rehearsal(
-                gateway=name, clients=clients, carried={}, left={"ppk": 1} if name == "dublin" else {}
+            version="0.3.0",
+            rehearsal=Rehearsal(gateway=name, clients=clients, carried=carried, left={}),
+            findings=(finding,) if self.findings else (),
+            addresses=(
+                AddressStatus(
+                    address="192.0.2.100", home=self.alive[0], holder=self.alive[0], takers=self.alive[1:]
+                ),
             ),
-            findings=(finding,) if self.findings and name == self.alive[-1] else (),
         )
 
     def _site(self, name: str) -> str:
@@ -117,7 +126,7 @@ class ToldMesh:
             site=self._site(name),
             zone="",
             address=f"192.0.2.{10 + self.names.index(name)}:7946",
-            level=4,
+            level=LEVEL,
         )
 
     def _clients(self) -> tuple[ClientStatus, ...]:

@@ -1,7 +1,7 @@
-// A failover to scrub through: each client is a dot that goes from the dead gateway to the one that took it over.
+// The failover replay. Each client is a dot that moves from the dead gateway to its new owner.
 
 const PLAYED_S = 10;
-const FLIGHT_S = 0.12; // Of a dot, in the film's own time: it has been told to come, and answers.
+const FLIGHT_S = 0.12; // How long a dot takes to move, on the failover's time scale.
 const [CALLED, SERVED, HELD, TAKER] = [0, 1, 2, 3];
 const $ = (id) => document.getElementById(id);
 const isCalm = matchMedia("(prefers-reduced-motion: reduce)");
@@ -16,7 +16,7 @@ export class Film {
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.draw());
   }
 
-  // isPlayed: a new one begins by itself.
+  // isPlayed: start the replay of a new failover automatically.
   show(films, isPlayed) {
     if (!films) return;
     const before = this.films.at(-1)?.takeover;
@@ -58,7 +58,7 @@ export class Film {
     if (!this.playing) this.seek(wasAtEnd ? film.length_s : this.atS);
   }
 
-  // Which place each client has at its new gateway: in the order in which they came.
+  // Gives each client a position in its new owner's box, in order of arrival.
   place() {
     const taken = this.film.takers.map(() => 0);
     this.seats = [];
@@ -93,12 +93,12 @@ export class Film {
     const counts = { waiting: 0, called: 0, served: 0, held: 0 };
     for (const client of this.film.clients) counts[this.state(client)]++;
     const parts = [
-      `${this.film.gateway}: ${counts.served} of ${this.film.clients.length} clients served elsewhere`,
-      counts.called && `${counts.called} called`, counts.waiting && `${counts.waiting} wait`,
-      counts.held && `${counts.held} did not answer`,
-      this.film.untold && `${this.film.untold} more are not in the film`,
+      `${this.film.gateway}: ${counts.served} of ${this.film.clients.length} clients taken over`,
+      counts.called && `${counts.called} redirected`, counts.waiting && `${counts.waiting} waiting`,
+      counts.held && `${counts.held} failed`,
+      this.film.untold && `${this.film.untold} more not recorded`,
     ];
-    const text = `${this.atS.toFixed(2)} s  ${parts.filter(Boolean).join(", ")}`;
+    const text = `${this.atS.toFixed(2)} s · ${parts.filter(Boolean).join(", ")}`;
     this.write($("film-says"), text);
     $("film-time").setAttribute("aria-valuetext", text);
     this.draw();
