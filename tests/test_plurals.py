@@ -1,8 +1,42 @@
 """Counts in messages agree with their nouns."""
 
+import ast
+import re
+from pathlib import Path
+
 import pytest
 
 from gossipsa.plain_text import form_for, plural
+
+PRODUCT = Path(__file__).parents[1] / "gossipsa"
+NOUN = re.compile(
+    r" (?:other |more )?(?:(?:client|gateway|member|replica|standby|problem|warning|finding|event|day)s"
+    r"|witnesses|copies|identities)\b"
+)
+NEVER_ONE = {
+    # Limits, and counts for which the surrounding code handles 1.
+    ("client/report.py", "count"),
+    ("demo/picture.py", "scale"),
+    ("demo/playground.py", "self._gateways"),
+    ("demo/run.py", "len(gateways)"),
+    ("demo/run.py", "len(states)"),
+    ("strongswan/client_table.py", "self._limits.clients_max"),
+}
+
+
+def test_no_message_puts_a_variable_count_before_a_fixed_plural():
+    found = []
+    for file in PRODUCT.rglob("*.py"):
+        source, name = file.read_text(), str(file.relative_to(PRODUCT))
+        if not re.search("}" + NOUN.pattern, source):
+            continue
+        for text in (node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.JoinedStr)):
+            for value, after in zip(text.values, text.values[1:], strict=False):
+                if isinstance(value, ast.FormattedValue) and isinstance(after, ast.Constant):
+                    count = ast.unparse(value.value)
+                    if NOUN.match(after.value) and not count.isupper() and (name, count) not in NEVER_ONE:
+                        found.append(f"{name}:{value.lineno}: use plural({count}, ...)")
+    assert found == []
 
 
 @pytest.mark.parametrize(
