@@ -193,7 +193,8 @@ def _write_control(root: Path, scripts: Path, system: System, *, version: str, a
     )
     (control / "md5sums").write_text("".join(sums))
     kept = sorted(file for file in (root / "etc").rglob("*") if file.is_file())
-    (control / "conffiles").write_text("".join(f"/{file.relative_to(root)}\n" for file in kept))
+    if kept:
+        (control / "conffiles").write_text("".join(f"/{file.relative_to(root)}\n" for file in kept))
 
 
 def _own_system() -> str:
