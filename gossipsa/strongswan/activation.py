@@ -1,15 +1,16 @@
-"""Makes imported IKE_SAs active. Charon only knows how to activate a whole segment.
+"""Activates imported IKE_SAs. charon can only activate a whole HA segment.
 
-With more than one segment, the IKE_SAs to be activated are moved into the segment with the fewest clients,
-by an address borrowed for a moment, and only that one is flipped. With a single segment everything is
-flipped: charon ignores all its clients for some milliseconds, and activates every passive IKE_SA.
+A "flip" makes a segment passive and at once active again, which activates all its passive IKE_SAs. With
+several segments, the IKE_SAs to activate get a temporary remote address that puts them into the segment with
+the fewest clients, and only that segment is flipped. With a single segment, charon ignores all its clients
+for some milliseconds, and activates every passive IKE_SA.
 
-Other passive IKE_SAs stay out of the segment meanwhile. Their clients may have been called, and charon gives
-an IKE_SA up that is active when an answer comes with the message ID of its own next request.
+Other passive IKE_SAs are moved out of the segment during the flip. Their clients may have been redirected,
+and charon gives up an active IKE_SA if a response arrives with the message ID of its own next request.
 
-From strongSwan 6.0.1 on, a flip destroys IKE_SAs of the segment that are being set up, and their clients wait
-minutes for an answer. 6.0.1 itself dies of it: the message that it logs has its arguments in the wrong order.
-So it is a segment in which nobody connects, if there is any within a moment.
+From strongSwan 6.0.1 on, a flip destroys the segment's half-open IKE_SAs, whose clients then wait minutes for
+a response. 6.0.1 also crashes, because its log message has the arguments in the wrong order. The activator
+therefore waits briefly for a segment in which no client is connecting.
 """
 
 from __future__ import annotations
@@ -39,12 +40,12 @@ logger = logging.getLogger(__name__)
 _FLIPS_MAX = 3
 _BLIND_REPEATS = 2
 _SAMPLE = 256
-"""So many clients tell which segment has few: to count all would cost each batch more the more there are."""
+"""Clients sampled to find a quiet segment. Counting all would slow each batch as their number grows."""
 SET_UPS_WAIT_S = 1.0
-"""For a segment in which nobody connects: with 16 there nearly always is one."""
+"""How long to wait for a segment without half-open IKE_SAs. With 16 segments there is nearly always one."""
 SET_UPS_POLL_S = 0.005
 Connecting = Callable[[], Awaitable[Collection[IpAddress]]]
-"""Tells who is connecting, where that matters."""
+"""Returns the addresses of the connecting clients whose IKE_SAs a flip would destroy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,16 +53,16 @@ class Activation:
     sa: IkeSa
     message_id_initiator: int
     is_passive: bool
-    """False for one that is active already, and only gets the message ID."""
+    """False if the IKE_SA is already active and only needs its message ID set."""
 
 
 class Activator:
-    """Activates batches of clients of one charon."""
+    """Activates batches of imported IKE_SAs in charon."""
 
     def __init__(self, sender: HaSender) -> None:
         self._sender = sender
         self._proven_count = 0
-        """So many segments charon has for certain: a flip worked."""
+        """The segment count with which a flip was seen to work."""
 
     async def activate(
         self,
@@ -75,18 +76,18 @@ class Activator:
         listing: CharonListing,
         has_named_segments: bool = False,
     ) -> dict[IkeSpis, IkeDaemonError]:
-        """Set message IDs, and activate the passive ones with one flip. Return why for those that stay so.
+        """Set the message IDs, activate passive IKE_SAs, and return an error for each that stays passive.
 
         Args:
-            wire_formats: one of which charon speaks.
-            segment_count: as charon has it.
-            other_clients: addresses of clients in charon that are not to be touched.
-            other_passive: of these, IKE_SAs that are to stay passive.
-            connecting: tells the addresses of clients whose IKE_SAs a flip would destroy.
-            has_named_segments: charon said itself how many it has.
+            wire_formats: the formats that charon may use.
+            segment_count: charon's number of HA segments.
+            other_clients: addresses of charon's other clients, which should not be disturbed.
+            other_passive: the IKE_SAs of other clients that must stay passive.
+            connecting: returns the addresses of clients whose IKE_SAs a flip would destroy.
+            has_named_segments: True if charon or its configuration has confirmed `segment_count`.
 
         Raises:
-            CharonUnavailableError: charon is not there or does not read; some may be active.
+            CharonUnavailableError: charon is down or does not read HA messages. Some IKE_SAs may be active.
         """
         message_ids = [message_id_message(each.sa, each.message_id_initiator) for each in activations]
         await self._send(message_ids, wire_formats)
@@ -103,7 +104,7 @@ class Activator:
                 segment_count=segment_count,
                 wire_formats=wire_formats,
             )
-            # A listing is dear, and others wait for charon meanwhile: to see one flip that worked is enough.
+            # A listing is expensive and delays other requests, so one verified flip is enough.
             is_certain = has_named_segments or self._proven_count == segment_count
             if is_certain or not await listing.is_short():
                 return {}
@@ -127,20 +128,20 @@ class Activator:
         segment_count: int,
         wire_formats: Sequence[WireFormat],
     ) -> None:
-        """Flip a segment with nobody but these IKE_SAs, as far as there is one."""
+        """Move the IKE_SAs into the quietest segment, flip it, and restore their addresses."""
         deadline_s = trio.current_time() + SET_UPS_WAIT_S
         segment = 0
         lent = list(sas)
         try:
             while True:
-                # Asked again when all is ready: the less time until the flip, the fewer begin to connect.
+                # Check again after moving the IKE_SAs, to leave new clients little time before the flip.
                 set_ups = await connecting()
                 busy = _by_segment(set_ups, segment_count)
                 if segment and not busy[segment]:
                     break
                 segment = quietest_segment(clients, segment_count=segment_count, connecting=set_ups)
                 if not busy[segment]:
-                    await self._lend_addresses(sas, segment, segment_count, wire_formats)
+                    await self._move_to_segment(sas, segment, segment_count, wire_formats)
                 elif trio.current_time() < deadline_s:
                     await trio.sleep(SET_UPS_POLL_S)
                 else:
@@ -148,33 +149,33 @@ class Activator:
                         "activating an HA segment while new clients are connecting in it: charon drops "
                         "those connection attempts"
                     )
-                    await self._lend_addresses(sas, segment, segment_count, wire_formats)
+                    await self._move_to_segment(sas, segment, segment_count, wire_formats)
                     break
             in_the_way = [
                 sa for sa in passive if segment_of(sa.remote.address, segment_count=segment_count) == segment
             ]
             if in_the_way and segment_count > 1:
                 lent += in_the_way
-                await self._lend_addresses(
+                await self._move_to_segment(
                     in_the_way, segment % segment_count + 1, segment_count, wire_formats
                 )
             await self._flip(segment, wire_formats)
         finally:
-            # An IKE_SA must not be left with an address that is not its client's.
+            # Never leave an IKE_SA with a temporary address.
             with trio.CancelScope(shield=True):
                 await self._send([remote_address_message(sa, sa.remote) for sa in lent], wire_formats)
 
-    async def _lend_addresses(
+    async def _move_to_segment(
         self, sas: Sequence[IkeSa], segment: int, segment_count: int, wire_formats: Sequence[WireFormat]
     ) -> None:
-        """Move IKE_SAs into a segment."""
+        """Move IKE_SAs into a segment by giving them a temporary remote address."""
         borrowed = borrowed_address(segment, segment_count=segment_count)
         lent = (remote_address_message(sa, Endpoint(address=borrowed, port=sa.remote.port)) for sa in sas)
         await self._send(list(lent), wire_formats)
 
     async def _flip(self, segment: int, wire_formats: Sequence[WireFormat]) -> None:
         take, drop = segment_flip_messages(segment)
-        # Between the two, charon ignores the clients of the segment: nothing may come between.
+        # charon ignores the segment's clients between the two messages, so this must not be cancelled.
         with trio.CancelScope(shield=True):
             delivery = await self._sender.send_until_read(encode_in_each((take, drop), wire_formats))
             if delivery is Delivery.UNKNOWN:
@@ -187,7 +188,7 @@ class Activator:
 def quietest_segment(
     clients: Iterable[IpAddress], *, segment_count: int, connecting: Iterable[IpAddress] = ()
 ) -> int:
-    """Return the segment where the fewest connect, and of several the one with the fewest clients."""
+    """Return the segment with the fewest connecting clients; on a tie, the one with the fewest clients."""
     loads = _by_segment(clients, segment_count)
     set_ups = _by_segment(connecting, segment_count)
     return min(range(segment_count, 0, -1), key=lambda segment: (set_ups[segment], loads[segment]))

@@ -60,7 +60,7 @@ class ConfiguredConnection:
     pools: tuple[str, ...] = ()
     """Names of its pools. charon names a pool of ipsec.conf by its text, such as `10.1.0.0/24`."""
     inline_pools: tuple[str, ...] = ()
-    """Those of `pools` that `rightsourceip` defines as a network, range or address."""
+    """The entries of `pools` that `rightsourceip` defines as a network, range or address."""
     pools_file: Path | None = None
     """The file with its `pools` or `rightsourceip` line."""
     dns: tuple[str, ...] = ()
@@ -79,7 +79,7 @@ class CharonConfiguration:
     file: Path | None = None
     """strongswan.conf; None if it was not found."""
     settings: Mapping[str, str] = field(default_factory=dict)
-    """Of strongswan.conf by dotted names, as the daemon sees them: all under `charon.`."""
+    """The settings of strongswan.conf by dotted name, as the daemon sees them: all under `charon.`."""
     origins: Mapping[str, Path] = field(default_factory=dict)
     """The file that holds each of `settings`."""
     swanctl: SettingsFile = field(default_factory=SettingsFile)
@@ -96,7 +96,7 @@ class CharonConfiguration:
         return any(each.source is Source.IPSEC_CONF for each in self.connections.values())
 
     def reduced_to(self, loaded: Mapping[str, Collection[str]], *, has_stroke: bool) -> CharonConfiguration:
-        """Without the connections that charon has not loaded.
+        """Return this configuration without the connections that charon has not loaded.
 
         Args:
             loaded: the children of each connection that VICI lists. charon merges a `conn` into an earlier
@@ -216,7 +216,7 @@ def _is_own_address(text: str) -> bool:
         address = ip_address(text)
         family = socket.AF_INET if address.version == 4 else socket.AF_INET6
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
-            # Connecting a UDP socket sends nothing. An own address is its own source address.
+            # Connecting a UDP socket sends nothing. A local address is its own source address.
             probe.connect((text, 9))
             return ip_address(probe.getsockname()[0]) == address
     except (OSError, ValueError):

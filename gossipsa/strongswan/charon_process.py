@@ -1,7 +1,7 @@
-"""The process behind a Unix socket: which one it is, and whether it is at work.
+"""Identifies the process behind a Unix socket, and reports whether it is busy.
 
-The first tells a charon that was restarted from a connection that broke, the second a slow one from one that
-hangs.
+The identity distinguishes a restarted charon from a broken connection. The activity distinguishes a slow
+charon from one that hangs.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ import trio
 
 # struct ucred: pid, uid, gid (unix(7)).
 _UCRED = struct.Struct("=iII")
-# proc(5): the first field that is counted here, after the name, is field 3.
+# Field numbers of proc(5). `_status` returns the fields after the name, starting with field 3.
 _STATE_FIELD = 3 - 3
 _USER_TIME_FIELD = 14 - 3
 _SYSTEM_TIME_FIELD = 15 - 3
 _START_TIME_FIELD = 22 - 3
-_AT_WORK = frozenset("RD")
-"""States of a thread that has, or wants, a processor or a disk."""
+_BUSY_STATES = frozenset("RD")
+"""Thread states that count as busy: running or runnable (R), and waiting for a disk (D)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CharonProcess:
-    """One life of a process."""
+    """Identifies one run of a process."""
 
     pid: int
     start_ticks: int
-    """Clock ticks from boot to its start: tells it from an earlier one with the same pid."""
+    """Start time in clock ticks since boot. Distinguishes processes with the same pid."""
 
 
 def process_behind(connection: trio.socket.SocketType, *, proc: Path = Path("/proc")) -> CharonProcess | None:
-    """Return the process that listens on the socket a connection goes to.
+    """Return the process at the other end of a Unix socket connection.
 
-    None if it cannot be seen: it is gone, or in another pid namespace.
+    Returns None if the process has exited or is in another pid namespace.
     """
     credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size)
     pid, _, _ = _UCRED.unpack(credentials)
@@ -61,19 +61,19 @@ def cpu_ticks(process: CharonProcess, *, proc: Path = Path("/proc")) -> int:
 
 
 def wants_processor(process: CharonProcess, *, proc: Path = Path("/proc")) -> bool:
-    """True if a thread of a process runs, or would if it got a processor or its disk answered."""
+    """True if any thread of the process is running, runnable, or waiting for a disk."""
     try:
         threads = list((proc / str(process.pid) / "task").iterdir())
     except OSError:
         return False
     found = (_status(thread) for thread in threads)
-    return any(fields is not None and fields[_STATE_FIELD] in _AT_WORK for fields in found)
+    return any(fields is not None and fields[_STATE_FIELD] in _BUSY_STATES for fields in found)
 
 
 def _status(directory: Path) -> list[str] | None:
-    """Return the fields of a stat file after the name, None if there is none, or none that makes sense."""
+    """Return the fields of a stat file after the name, or None if the file is missing or malformed."""
     try:
-        # The name stands in parentheses, and may hold anything.
+        # The name is in parentheses and may contain any character.
         fields = (directory / "stat").read_text().rpartition(")")[2].split()
     except OSError:
         return None

@@ -1,16 +1,16 @@
-"""Folds the HA messages of our own charon into the states of its clients. No IO, no clock.
+"""Builds the state of each client from the HA messages of the local charon. No IO, no clock.
 
 A client begins with the IKE_UPDATE that establishes its first IKE_SA, and ends with the IKE_DELETE of its
-current one. In between, IKE_SAs replace each other:
+current one. In between, rekeys replace the IKE_SA:
 
-- A rekey's IKE_ADD is held back until its IKE_UPDATE: of two that collide, only the winner gets one, and
-  charon may announce the loser last.
-- Charon announces the delete of the replaced IKE_SA just before the update of the new one, so that a delete
-  waits a moment if a replacement is being held back.
-- CHILD_SAs stay with the client, and their keys with the IKE_SA under which they were made. That one is kept,
-  though gone from charon, while such a CHILD_SA lives.
-- IKE_SAs that are not established are not reported. Each probe of our peers for a sign of life makes one,
-  and each is deleted without ever having been seen here: deletes of unknown IKE_SAs are nothing special.
+- A rekey's IKE_ADD takes effect only with its IKE_UPDATE. If two rekeys collide, only the winner gets an
+  IKE_UPDATE, and charon may announce the loser last.
+- charon announces the deletion of the old IKE_SA just before the update of the new one. A deletion therefore
+  waits briefly if a replacement is pending.
+- CHILD_SAs survive the rekey, but their keys derive from the IKE_SA under which they were created. The table
+  keeps that IKE_SA while such a CHILD_SA exists, although charon has deleted it.
+- Half-open IKE_SAs are not reported. Each liveness probe from another gateway creates one, which charon
+  deletes without having announced it, so deletions of unknown IKE_SAs are normal.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ ClientEvent = ClientChanged | ClientDeleted
 
 @unique
 class Neglected(Enum):
-    """Why a message, or something known, was left aside. Counted, for metrics and logs."""
+    """Why the table ignored a message or dropped an entry. Counted for metrics and logs."""
 
     UNKNOWN_IKE_SA = "ignored a message about an unknown IKE_SA"
     UNUSABLE = "ignored a message that is incomplete, or describes an SA that cannot fail over"
@@ -57,20 +57,20 @@ class Neglected(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TableLimits:
-    """What a table holds at most. Reaching a limit drops something and counts it in `neglected`."""
+    """Size and time limits of a `ClientTable`. Whatever a limit drops is counted in `neglected`."""
 
     clients_max: int = 200_000
-    """More than one charon serves; a client costs a few kilobytes."""
+    """More than one charon can serve. Each client takes a few kilobytes."""
     children_max: int = 256
-    """CHILD_SAs of one client, those just rekeyed included."""
+    """CHILD_SAs per client, including those that were just rekeyed."""
     generations_max: int = 16
-    """IKE_SAs of one client: the current one, and those whose CHILD_SAs live."""
+    """IKE_SAs per client: the current one, and replaced ones whose CHILD_SAs still exist."""
     half_open_max: int = 16_384
-    """IKE_SAs not established, and rekeys under way. Anyone on the net can make these."""
+    """Half-open IKE_SAs, including rekeys in progress. Any host on the network can create them."""
     half_open_lifetime_ns: int = 300 * 10**9
-    """Charon gives them up after 30 s unless it is told otherwise."""
+    """By default, charon gives up a half-open IKE_SA after 30 s."""
     replacement_wait_ns: int = 10**9
-    """How long the delete of an IKE_SA waits for the replacement that is held back."""
+    """How long the deletion of an IKE_SA waits for its pending replacement."""
 
 
 def client_id_of(spis: IkeSpis) -> ClientId:
@@ -80,12 +80,12 @@ def client_id_of(spis: IkeSpis) -> ClientId:
 
 @dataclass(slots=True, kw_only=True)
 class _HalfOpen:
-    """An IKE_SA whose keys exist, and which is not established."""
+    """An IKE_SA that has keys but is not established yet."""
 
     sa: IkeSa
     replaces: IkeSpis | None
     is_rekeyed: bool
-    """It replaced another one, be that known here or not."""
+    """True if a rekey created the IKE_SA, even if the table does not know its predecessor."""
     since_ns: int
     children: list[ChildSa] = field(default_factory=list)
     uncarried: list[Uncarried] = field(default_factory=list)
@@ -98,19 +98,19 @@ class _Client:
     """In the order in which they were established."""
     current: IkeSpis
     gone: set[IkeSpis] = field(default_factory=set)
-    """Those of `sas` that charon has no more."""
+    """The entries of `sas` that charon has deleted."""
     children: dict[int, ChildSa] = field(default_factory=dict)
     """By inbound SPI."""
     uncarried: dict[int, Uncarried] = field(default_factory=dict)
     """By inbound SPI."""
     deleted: dict[int, None] = field(default_factory=dict)
-    """Inbound SPIs of CHILD_SAs that are gone and were not known here."""
+    """Inbound SPIs of CHILD_SAs that charon deleted while the table did not know them."""
     replacements: list[IkeSpis] = field(default_factory=list)
-    """IKE_SAs that were going to replace the current one; held back while they are half-open."""
+    """IKE_SAs that rekeys created to replace the current one. They are pending while half-open."""
 
     def state(self) -> ClientState:
         alive = {child.ike_spis for child in self.children.values()}
-        # Nobody will send under a replaced IKE_SA again: its message IDs mean nothing.
+        # A replaced IKE_SA carries no more messages, so its message IDs are irrelevant.
         older = tuple(
             msgspec.structs.replace(sa, message_id_initiator=0, message_id_responder=0)
             for spis, sa in self.sas.items()
@@ -148,45 +148,45 @@ class ClientTable:
         return len(self._clients)
 
     def clients(self) -> tuple[ClientId, ...]:
-        """Return every client followed, the oldest first."""
+        """Return the IDs of all clients, oldest first."""
         return tuple(self._clients)
 
     def state(self, client: ClientId) -> ClientState | None:
-        """Return the state of a client, or None if it is not followed."""
+        """Return the state of a client, or None if it is unknown."""
         found = self._clients.get(client)
         return None if found is None else found.state()
 
     def ike_sa_of(self, client: ClientId) -> IkeSpis | None:
-        """Return the current IKE_SA of a client, or None if it is not followed."""
+        """Return the SPIs of a client's current IKE_SA, or None if the client is unknown."""
         found = self._clients.get(client)
         return None if found is None else found.current
 
     def ike_sas(self) -> frozenset[IkeSpis]:
-        """Return the IKE_SAs of all clients, the replaced ones too."""
+        """Return the SPIs of all clients' IKE_SAs, including replaced ones."""
         return frozenset(self._by_spis)
 
     def remote_addresses(self, *, without: Collection[ClientId]) -> Iterator[IpAddress]:
-        """Yield the addresses of all clients but some."""
+        """Yield the remote address of every client that is not in `without`."""
         for client in self._clients.values():
             if client.id not in without:
                 yield client.sas[client.current].remote.address
 
     def half_open_addresses(self) -> tuple[IpAddress, ...]:
-        """Return the addresses of those who are connecting, as far as charon told of them."""
+        """Return the remote addresses of the half-open IKE_SAs that charon has announced."""
         return tuple(half_open.sa.remote.address for half_open in self._half_open.values())
 
     def virtual_addresses(self) -> Iterator[IpAddress]:
-        """Yield the virtual addresses of all clients."""
+        """Yield the virtual IPs of all clients."""
         for client in self._clients.values():
             yield from client.sas[client.current].virtual_addresses
 
     def client_of(self, spis: IkeSpis) -> ClientId | None:
-        """Return the client that an IKE_SA belongs to, be it the current one or one replaced."""
+        """Return the client to which a current or replaced IKE_SA belongs."""
         found = self._by_spis.get(spis)
         return None if found is None else found.id
 
     def handle(self, message: HaMessage, *, now_ns: int) -> tuple[ClientEvent, ...]:
-        """Take one message of our charon. Messages of no concern here change nothing. Never raises."""
+        """Apply one HA message from charon and return the resulting events. Never raises."""
         handler = self._handlers.get(message.type)
         if handler is None:
             return ()
@@ -197,9 +197,9 @@ class ClientTable:
         return handler(spis, message, now_ns)
 
     def adopt(self, client: ClientId, state: ClientState) -> None:
-        """Follow a client that charon was given, or that an earlier boot of ours followed.
+        """Track a client that was imported into charon, or that an earlier gossipsa instance tracked.
 
-        Whatever was known of its IKE_SAs is forgotten.
+        Replaces any entries that the table has for the client's IKE_SAs.
 
         Raises:
             CallerError: the state has no IKE_SA, or the table is full.
@@ -228,12 +228,12 @@ class ClientTable:
         self._enforce_bounds(adopted)
 
     def take_up(self, client: ClientId, state: ClientState) -> None:
-        """Follow a client that an earlier boot of ours followed.
+        """Like `adopt`, for a client of an earlier gossipsa instance, but keep what charon has reported.
 
-        Charon may have told of it already, as it was asked for all its clients: that is newer than the state.
+        charon may already have reported the client in a resync. That information is newer than `state`.
 
         Raises:
-            CallerError: as `adopt`.
+            CallerError: the state has no IKE_SA, or the table is full.
         """
         told = self._by_spis.get(state.ike_sa.spis) if state.ike_sas else None
         self.adopt(client, state)
@@ -257,7 +257,7 @@ class ClientTable:
         self._enforce_bounds(found)
 
     def forget(self, client: ClientId) -> None:
-        """Stop following a client, without an event."""
+        """Stop tracking a client, without an event."""
         found = self._clients.get(client)
         if found is not None:
             self._remove(found)
@@ -265,7 +265,7 @@ class ClientTable:
     def endpoints_changed(
         self, spis: IkeSpis, *, local: Endpoint, remote: Endpoint
     ) -> tuple[ClientEvent, ...]:
-        """Take note that an IKE_SA moved. HA messages never tell."""
+        """Record an IKE_SA's new addresses, which HA messages never report."""
         client = self._by_spis.get(spis)
         if client is None:
             half_open = self._half_open.get(spis)
@@ -275,7 +275,7 @@ class ClientTable:
         return self._replace(client, msgspec.structs.replace(client.sas[spis], local=local, remote=remote))
 
     def ike_sa_lost(self, spis: IkeSpis, *, now_ns: int) -> tuple[ClientEvent, ...]:
-        """Take note that charon no longer has an IKE_SA, as if it had sent an IKE_DELETE."""
+        """Record that charon has deleted an IKE_SA. Equivalent to an IKE_DELETE."""
         if self._half_open.pop(spis, None) is not None:
             return ()
         client = self._by_spis.get(spis)
@@ -297,7 +297,7 @@ class ClientTable:
         return (ClientDeleted(client.id),)
 
     def cannot_be_carried(self, spis: IkeSpis, part: Uncarried) -> tuple[ClientEvent, ...]:
-        """Take note of something that an IKE_SA has and no other gateway can be given."""
+        """Record a part of a client, such as an unsupported CHILD_SA, that cannot fail over."""
         client, half_open = self._by_spis.get(spis), self._half_open.get(spis)
         if half_open is not None and len(half_open.uncarried) < self._limits.children_max:
             half_open.uncarried.append(part)
@@ -309,14 +309,14 @@ class ClientTable:
         return (self._changed(client),)
 
     def child_gone(self, spis: IkeSpis, inbound_spi: int) -> tuple[ClientEvent, ...]:
-        """Take note that a CHILD_SA was deleted."""
+        """Record the deletion of a CHILD_SA."""
         client = self._by_spis.get(spis)
         if client is None:
             self.neglected[Neglected.UNKNOWN_IKE_SA] += 1
             return ()
         if not inbound_spi:
             return ()
-        # Both: either may be the one.
+        # The CHILD_SA may be in either dictionary.
         known = (client.children.pop(inbound_spi, None), client.uncarried.pop(inbound_spi, None))
         if known == (None, None):
             if len(client.deleted) < self._limits.children_max:
@@ -326,7 +326,7 @@ class ClientTable:
         return (self._changed(client),)
 
     def next_deadline_ns(self) -> int | None:
-        """Return when `expire` has something to do next, or None."""
+        """Return when `expire` must next be called, or None if nothing is pending."""
         deadlines = list(self._waiting.values())
         for half_open in self._half_open.values():
             deadlines.append(half_open.since_ns + self._limits.half_open_lifetime_ns)
@@ -334,7 +334,7 @@ class ClientTable:
         return min(deadlines, default=None)
 
     def expire(self, *, now_ns: int) -> tuple[ClientEvent, ...]:
-        """Drop what waited too long: clients whose replacement never came, IKE_SAs never established."""
+        """Drop expired half-open IKE_SAs, and clients whose replacement IKE_SA was not established."""
         while self._half_open:
             spis, oldest = next(iter(self._half_open.items()))
             if oldest.since_ns + self._limits.half_open_lifetime_ns > now_ns:
@@ -349,7 +349,7 @@ class ClientTable:
 
     def _ike_add(self, spis: IkeSpis, message: HaMessage, now_ns: int) -> tuple[ClientEvent, ...]:
         if spis in self._by_spis:
-            # Said again on RESYNC. The keys of an established IKE_SA do not change.
+            # charon repeats IKE_ADD after a RESYNC. The keys of an established IKE_SA do not change.
             return ()
         known = self._half_open.get(spis)
         try:
@@ -403,7 +403,7 @@ class ClientTable:
         else:
             assert half_open.replaces is not None
             if not sa.virtual_addresses:
-                # Assigned once, in IKE_AUTH; the replacement inherits them without a word.
+                # Virtual IPs are assigned once, in IKE_AUTH. The new IKE_SA inherits them implicitly.
                 addresses = client.sas[half_open.replaces].virtual_addresses
                 sa = msgspec.structs.replace(sa, virtual_addresses=addresses)
             client.sas[sa.spis] = sa
@@ -421,7 +421,7 @@ class ClientTable:
 
     def _free_id(self, spis: IkeSpis) -> ClientId:
         client = client_id_of(spis)
-        # SPIs are random. Should a pair come again while the client that began with it lives, both go on.
+        # SPIs are random, but a pair could recur while its first client exists. Keep both clients.
         while client in self._clients:
             client = ClientId(hashlib.blake2b(client).digest()[:CLIENT_ID_BYTES])
         return client
@@ -470,11 +470,11 @@ class ClientTable:
         return ()
 
     def _child_delete(self, spis: IkeSpis, message: HaMessage, now_ns: int) -> tuple[ClientEvent, ...]:
-        # A rekey that failed is announced by the delete of SPI 0.
+        # charon reports a failed rekey as the deletion of SPI 0.
         return self.child_gone(spis, message.number(Attribute.INBOUND_SPI) or 0)
 
     def _replace(self, client: _Client, sa: IkeSa) -> tuple[ClientEvent, ...]:
-        """Keep a new value of one of the client's IKE_SAs; an event if that shows."""
+        """Store an updated IKE_SA, and return an event if the client's current IKE_SA changed."""
         if sa.spis in client.gone:
             return ()
         before = client.sas[sa.spis]
@@ -486,7 +486,7 @@ class ClientTable:
         return ClientChanged(client.id, client.state())
 
     def _prune(self, client: _Client) -> None:
-        """Let go of replaced IKE_SAs under which no CHILD_SA lives."""
+        """Drop replaced IKE_SAs that have no CHILD_SA left."""
         alive = {child.ike_spis for child in client.children.values()}
         self._drop_sas(client, [spis for spis in client.gone if spis not in alive and spis != client.current])
 
@@ -521,7 +521,7 @@ def _with_message_ids_of(sa: IkeSa, other: IkeSa) -> IkeSa:
 
 
 def _with_message_id(sa: IkeSa, number: int, *, is_initiator: bool) -> IkeSa:
-    # Charon's threads may send out of order; a message ID only ever rises.
+    # charon's threads may send out of order, and a message ID never decreases.
     if is_initiator:
         return msgspec.structs.replace(sa, message_id_initiator=max(sa.message_id_initiator, number))
     return msgspec.structs.replace(sa, message_id_responder=max(sa.message_id_responder, number))

@@ -115,7 +115,7 @@ def is_enabled(value: str | None, *, default: bool) -> bool:
 
 
 def text_of(file: Path, unreadable: dict[Path, str]) -> str:
-    """The text of a configuration file. If it cannot be read: nothing, and the reason in `unreadable`."""
+    """Return a file's text. If it cannot be read, return "" and add the reason to `unreadable`."""
     try:
         if stat.S_ISREG(file.stat().st_mode):
             return saved_text(file.read_bytes())
@@ -170,7 +170,7 @@ def parse_statements(text: str) -> Iterator[Setting | Include]:
 def _statements(text: str) -> Iterator[Setting | Include | _Reference]:
     sections: list[str] = []
     words: list[str] = []
-    """Of the line, or of the last one that had any: the brace of a section may come later."""
+    """The words of the last non-empty line, because a section's brace may be on a later line."""
     at, line_ended = 0, False
     while token := _TOKEN.search(text, at):
         word, at = token[0], token.end()

@@ -1,4 +1,4 @@
-"""What can go wrong with charon, as its adapter tells it."""
+"""Errors of the charon adapter."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from gossipsa.errors import IkeDaemonError
 
 
 class CharonUnavailableError(IkeDaemonError):
-    """Charon is not there, died meanwhile, or does not read what it is sent. What it did is unknown."""
+    """charon is not running, has died, or does not read its messages. The request's outcome is unknown."""
 
 
 class CharonRefusedError(IkeDaemonError):
-    """Charon, or its configuration, cannot do what was asked. Nothing changed."""
+    """charon, as it is configured, cannot carry out the request. Nothing changed."""

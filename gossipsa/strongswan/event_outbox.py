@@ -1,6 +1,6 @@
-"""Events on their way to their reader: the latest of each client.
+"""A queue of IKE daemon events that keeps only the latest event of each client.
 
-A slow reader costs no memory, and sees no stale state beyond the one batch that lies ready for it.
+A slow reader therefore causes no unbounded backlog, and sees at most one batch of outdated events.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from gossipsa.identifiers import ClientId
 
 
 class EventOutbox:
-    """A queue with at most one event a client. Events about charon's life keep their place and are few."""
+    """Holds at most one event per client. The rare start and stop events of charon are all kept, in order."""
 
     def __init__(self) -> None:
         self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](AT_ONCE_MAX)
@@ -24,7 +24,7 @@ class EventOutbox:
         self._wake = trio.Event()
 
     def put(self, event: IkeDaemonEvent) -> None:
-        """Queue an event behind all others; an older one of the same client is dropped."""
+        """Append an event, dropping any queued event of the same client."""
         key: ClientId | int | type[MeansChanged]
         match event:
             case ClientChanged(client=client) | ClientDeleted(client=client):
@@ -38,10 +38,10 @@ class EventOutbox:
         self._wake.set()
 
     async def pump(self) -> None:
-        """Hand events over until cancelled."""
+        """Pass queued events to the `receive` channel until cancelled."""
         while True:
             while self._pending:
-                # Taken out first: what is put meanwhile is newer.
+                # Remove the event before sending, so that a newer one can be queued meanwhile.
                 event = self._pending.pop(next(iter(self._pending)))
                 try:
                     self._send.send_nowait(event)

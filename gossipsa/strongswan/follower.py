@@ -1,7 +1,7 @@
-"""Follows one charon through its lives: HA messages and VICI events in, events about clients out.
+"""Tracks charon's clients across its restarts, and turns HA messages and VICI events into client events.
 
-HA messages tell what charon's clients have; VICI events tell where they moved. That the VICI connection ends
-tells that charon died: at once, since the kernel closes it.
+HA messages describe the SAs, and VICI events report address changes. charon's death is detected at once,
+because the kernel closes its VICI connection.
 """
 
 from __future__ import annotations
@@ -63,81 +63,81 @@ from gossipsa.strongswan.vici_codec import ViciMessage, text
 logger = logging.getLogger(__name__)
 
 CLIENTS_A_TURN = 512
-"""Of all that charon has: some 3 ms of work."""
+"""How many of charon's clients to process before yielding to other tasks: about 3 ms of work."""
 
 _RECONNECT_S = 0.05
 _EXPIRE_S = 0.25
 _RESYNC_PAUSE_S = 60.0
 _REKEYS_SINCE = (5, 5, 2)
-"""The release of strongSwan that brought VICI's command for it."""
+"""The first strongSwan release with the VICI command `rekey`."""
 _EVENTS = ("ike-updown", "ike-update")
 _PER_CPU_SINCE = (6, 0, 2)
-_DIES_OF_SET_UPS = (6, 0, 1)
-"""See `activation`."""
+_CRASHES_ON_HALF_OPEN = (6, 0, 1)
+"""The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
 _INTERFACE_ID = Uncarried(
     inbound_spi=0, what="the connection sets an if_id; set it on the connection's children instead"
 )
-# No event tells that connections were loaded. To list a thousand takes charon some milliseconds.
+# No event reports newly loaded connections, so they are polled. Listing 1,000 takes charon some milliseconds.
 _CONFIGURATION_S = 2.0
 _NEW_CONFIGURATION_S = 0.25
 _NEW_FOR_S = 10.0
 _SEGMENT_COUNT = "charon.plugins.ha.segment_count"
 _RECENT_S = 1.0
-"""A takeover comes in many batches, and not each of them is worth a listing."""
+"""How long a listing of connections is reused, so that the batches of a takeover can share one."""
 _LISTING_SHARE = 0.02
-"""Of the time, at most, that goes into listing connections."""
+"""The largest share of time to spend on listing connections."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Session:
-    """A connection to one life of charon.
+    """The connection to one charon process, and what is known about that process.
 
     Attributes:
-        silence: why it ended although charon lives, if it did.
+        silence: the error with which the session was ended because charon hung, or None.
     """
 
     events: ViciConnection
     commands: ViciCommands
     listing: CharonListing
     readable_formats: tuple[WireFormat, ...]
-    """Those that charon's release may speak."""
+    """The HA formats that charon's release may use."""
     wire_formats: tuple[WireFormat, ...]
-    """In which charon is spoken to: its own, once it has said anything, before that every one that may be."""
+    """The formats in which to send: all possible ones, until a message from charon shows which it uses."""
     began_s: float
-    """trio's clock."""
+    """When the session began, on trio's clock."""
     children: dict[int, str] = field(default_factory=dict)
-    """Charon's numbers of CHILD_SAs, by inbound SPI, as far as they were asked for."""
+    """Cache of charon's unique IDs of CHILD_SAs, by inbound SPI."""
     ike_sas: dict[IkeSpis, str] = field(default_factory=dict)
-    """Charon's numbers of IKE_SAs, from the same answers."""
+    """Cache of charon's unique IDs of IKE_SAs, filled from the same listings."""
     connections: Connections | None = None
-    """Charon's configuration when it was last looked at; None until there is any."""
+    """charon's connections at the last listing; None while charon may still be loading them."""
     listed_s: float = -math.inf
-    """When these were listed, by trio's clock."""
+    """When `connections` was listed, on trio's clock."""
     algorithms: frozenset[str]
-    """Of its plugins, as far as it tells."""
+    """The algorithms that charon's plugins provide; empty if charon does not report them."""
     plugins: frozenset[str] = frozenset()
     """Names of charon's loaded plugins, without kernel-libipsec if SAs need not be in the kernel."""
     has_named_segments: bool = False
-    """True if charon, or its settings, told how many segments it has."""
+    """True if charon or its configuration has confirmed the segment count."""
     silence: IkeDaemonError | None = None
 
     def end(self, why: IkeDaemonError) -> None:
-        """Let go of a charon that does not answer: whoever waits for its events learns it at once."""
+        """End the session of an unresponsive charon. This wakes the task that waits for its events."""
         self.silence = why
         self.events.close()
 
 
 class CharonFollower:
-    """The table of charon's clients, kept in step with charon.
+    """Keeps the client table in sync with charon.
 
     Attributes:
-        table: the clients.
-        outbox: events on their way out.
-        peer: tells whether the other end of the HA link is charon.
-        sender: HA messages on their way to charon.
-        changing: held by whoever changes what charon has; one at a time, since they would disturb each other.
-        segment_count: HA segments that charon has.
-        counters: what went wrong, by name.
+        table: charon's clients.
+        outbox: events that the daemon has not read yet.
+        peer: checks that the other end of the HA link is charon.
+        sender: sends HA messages to charon.
+        changing: the lock for changes to charon's state, which would interfere with each other.
+        segment_count: charon's number of HA segments.
+        counters: error counts, by name.
     """
 
     def __init__(
@@ -161,7 +161,7 @@ class CharonFollower:
         self.counters: Counter[str] = Counter()
         self._complaints: Counter[str] = Counter()
         self._session: Session | None = None
-        self._last_life: CharonProcess | str | None = None
+        self._last_process: CharonProcess | str | None = None
         self._from_dead_charon: tuple[ClientId, ...] = ()
         self._owed: list[HaMessage] = []
         self._may_read = trio.Event()
@@ -169,7 +169,7 @@ class CharonFollower:
         self._resync_wanted = trio.Event()
         self._overflow_seen = 0
         self._roamed: dict[IkeSpis, tuple[Endpoint, Endpoint]] | None = None
-        """While all are listed: where those are now that have moved meanwhile, local and remote."""
+        """During `list_all`: the new local and remote endpoints of IKE_SAs that moved meanwhile."""
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled."""
@@ -185,33 +185,33 @@ class CharonFollower:
 
     @property
     def is_up(self) -> bool:
-        """True while charon lives, as far as its VICI connection tells."""
+        """True while there is a VICI session with charon."""
         return self._session is not None
 
     @property
     def session(self) -> Session:
-        """The connection to the charon that lives now. Raises CharonUnavailableError."""
+        """The session with the running charon. Raises CharonUnavailableError if there is none."""
         if self._session is None:
             raise CharonUnavailableError("gossipsa is not connected to charon")
         return self._session
 
     def start_reading(self) -> None:
-        """Let HA messages be read: until clients are adopted, those about them wait in the socket."""
+        """Start reading HA messages. They wait in the socket until the existing clients are adopted."""
         self._may_read.set()
 
     def read_messages(self) -> None:
-        """Take all HA messages that are there."""
+        """Process all HA messages that are waiting in the socket."""
         while self._read_batch() == BATCH_DATAGRAMS_MAX:
             pass
 
     def take(self, message: HaMessage) -> None:
-        """Let a message change the table, as if charon had sent it."""
+        """Apply an HA message to the table, as if charon had sent it."""
         self._emit(self.table.handle(message, now_ns=_now_ns()))
 
     async def list_all(self, session: Session) -> dict[IkeSpis, ListedIkeSa]:
-        """List every IKE_SA, and take the addresses. For whoever holds `changing`. Raises as VICI does.
+        """List all IKE_SAs, and update their addresses in the table. Raises the errors of a VICI request.
 
-        Of very many that takes seconds: the table is newer than the list.
+        The caller holds `changing`. A long listing takes seconds, so the table may be newer than the result.
         """
         roamed = self._roamed = {}
         try:
@@ -227,16 +227,16 @@ class CharonFollower:
         return listed
 
     def want_resync(self) -> None:
-        """Have charon asked for everything it has, soon and not too often."""
+        """Schedule a full resync from charon. Resyncs are rate-limited."""
         self._resync_wanted.set()
 
     def owe(self, messages: Iterable[HaMessage]) -> None:
-        """Have a charon that does not answer told later, if it goes on where it stopped."""
+        """If charon is unreachable, keep the messages and send them when the same process responds again."""
         if not self.is_up:
             self._owed += messages
 
-    def _complain(self, what: str, *, times: int = 1) -> None:
-        """Log something that may come often: the first time, and each time its count has doubled."""
+    def _warn_sparingly(self, what: str, *, times: int = 1) -> None:
+        """Log a recurring warning on its first occurrence, and whenever its count has doubled."""
         before = self._complaints[what]
         self._complaints[what] += times
         if before.bit_length() != self._complaints[what].bit_length():
@@ -247,7 +247,7 @@ class CharonFollower:
             await self._may_read.wait()
         self.start_reading()
         while True:
-            # What a charon that just started says can be read once its release is known.
+            # Messages from a newly started charon can be decoded only once its release is known.
             await self._has_session.wait()
             await self._socket.wait_readable()
             self._read_batch()
@@ -260,7 +260,7 @@ class CharonFollower:
         batch = self._socket.receive_batch()
         if batch and (refusal := self.peer.refusal()):
             self.counters["ha_untrusted"] += len(batch)
-            self._complain(f"HA messages are discarded: {refusal}", times=len(batch))
+            self._warn_sparingly(f"HA messages are discarded: {refusal}", times=len(batch))
             return len(batch)
         for data in batch:
             try:
@@ -268,7 +268,7 @@ class CharonFollower:
                 message = decode(data, wire_format)
             except HaDecodeError as error:
                 self.counters["ha_undecodable"] += 1
-                self._complain(f"ignored an HA message: {error}")
+                self._warn_sparingly(f"ignored an HA message: {error}")
                 continue
             session.wire_formats = (wire_format,)
             if message.type is MessageType.RESYNC:
@@ -286,7 +286,7 @@ class CharonFollower:
             self.outbox.put(event)
 
     def _note_segments(self, message: HaMessage) -> None:
-        """Charon names all its segments when it starts."""
+        """Take the segment count from the RESYNC in which charon lists all its segments at startup."""
         count = max(message.values(Attribute.SEGMENT, int), default=0)
         if count != self.segment_count and 1 <= count <= SEGMENTS_MAX:
             logger.warning(
@@ -302,9 +302,9 @@ class CharonFollower:
             await trio.sleep(_EXPIRE_S)
             self._emit(self.table.expire(now_ns=_now_ns()))
             for why, count in (self.table.neglected - neglected).items():
-                # Our peers' probes for a sign of life make charon speak of IKE_SAs that never were.
+                # Other gateways' liveness probes routinely cause messages about unknown IKE_SAs.
                 if why is not Neglected.UNKNOWN_IKE_SA:
-                    self._complain(f"HA messages: {why.value}", times=count)
+                    self._warn_sparingly(f"HA messages: {why.value}", times=count)
             neglected = self.table.neglected.copy()
 
     async def _resync_when_wanted(self) -> None:
@@ -317,20 +317,20 @@ class CharonFollower:
             await trio.sleep(_RESYNC_PAUSE_S if session is not None else _RECONNECT_S)
 
     async def _resync(self, session: Session) -> None:
-        """Ask charon for everything it has."""
+        """Ask charon to send all its SAs again."""
         self.counters["resyncs"] += 1
         logger.warning("requesting a full resync from charon, which rekeys the CHILD_SAs of all its clients")
         try:
             async with self.changing:
                 message = resync_message(self.segment_count)
                 await self.sender.send_until_read(encode_in_each((message,), session.wire_formats))
-                # Charon repeats addresses as they were at first.
+                # The resync repeats each IKE_SA's original addresses, so get the current ones over VICI.
                 await self.list_all(session)
         except IkeDaemonError as error:
             logger.warning("the resync with charon failed: %s", error)
 
     async def _watch_configuration(self) -> None:
-        """Tell when charon has other connections than before: loaded anew, or after a start."""
+        """Poll charon's connections, to notice when they are loaded or changed."""
         while True:
             await self._has_session.wait()
             session = self._session
@@ -340,7 +340,7 @@ class CharonFollower:
                 try:
                     await self.look_at_configuration(session)
                 except IkeDaemonError as error:
-                    self._complain(f"cannot list charon's connections: {error}")
+                    self._warn_sparingly(f"cannot list charon's connections: {error}")
                 now_s = trio.current_time()
                 is_new = now_s - session.began_s < _NEW_FOR_S
                 pause_s = _NEW_CONFIGURATION_S if is_new else _CONFIGURATION_S
@@ -348,7 +348,7 @@ class CharonFollower:
             await trio.sleep(pause_s)
 
     async def _watch_pulse(self) -> None:
-        """Let go of a charon that lives and does not answer."""
+        """End the session if charon hangs."""
         while True:
             await self._has_session.wait()
             session = self._session
@@ -363,14 +363,14 @@ class CharonFollower:
             await trio.sleep(_RECONNECT_S)
 
     def recent_configuration(self, session: Session) -> Connections:
-        """Return charon's connections if they were listed a moment ago, else none."""
+        """Return charon's connections if the last listing is recent, otherwise an empty mapping."""
         is_recent = trio.current_time() - session.listed_s < _RECENT_S
         return session.connections or {} if is_recent else {}
 
     async def look_at_configuration(self, session: Session) -> Connections:
-        """List charon's connections; an event if they are not what they were. Raises as VICI does.
+        """List charon's connections, and emit an event if they changed. Raises the errors of a VICI request.
 
-        That there is none counts only once a charon that just started had time to load some.
+        An empty list is ignored until a newly started charon has had time to load its connections.
         """
         connections = await session.listing.connections()
         session.listed_s = trio.current_time()
@@ -382,10 +382,10 @@ class CharonFollower:
         return connections
 
     async def connecting(self, session: Session) -> tuple[IpAddress, ...]:
-        """Return the addresses of clients whose IKE_SAs a switch of their segment would destroy.
+        """Return the addresses of connecting clients, whose IKE_SAs a flip of their segment would destroy.
 
-        Charon tells of an IKE_SA when it has its keys: with the second message of the client. Until then it
-        has no connection.
+        charon announces an IKE_SA over HA once it has keys, with the client's second message. Until then the
+        IKE_SA has no connection, and VICI lists it as unnamed.
         """
         listing = session.listing
         if not session.wire_formats[-1].destroys_half_open or not await listing.half_open_count():
@@ -399,7 +399,7 @@ class CharonFollower:
         complaint = ""
         while True:
             try:
-                await self._follow_one_life()
+                await self._follow_one_session()
             except IkeDaemonError as error:
                 if self._session is not None:
                     self._stopped(self._session.silence or error)
@@ -408,7 +408,7 @@ class CharonFollower:
                     logger.warning("cannot connect to charon, retrying: %s", complaint)
             await trio.sleep(_RECONNECT_S)
 
-    async def _follow_one_life(self) -> None:
+    async def _follow_one_session(self) -> None:
         path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
         events = await ViciConnection.connect(path, timeout_ns=timeout_ns)
         commands = ViciCommands(path, timeout_ns=timeout_ns)
@@ -442,7 +442,7 @@ class CharonFollower:
                 "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
                 release,
             )
-        if release_numbers(release) == _DIES_OF_SET_UPS:
+        if release_numbers(release) == _CRASHES_ON_HALF_OPEN:
             logger.warning(
                 "charon 6.0.1 crashes if a client starts to connect during a takeover (strongSwan issue "
                 "2781); upgrade to 6.0.2, or set the log level of `ike` to 0 in all of charon's loggers"
@@ -451,8 +451,8 @@ class CharonFollower:
             await events.register(["child-updown"])
         listing = CharonListing(commands, listing_sas_max=self._settings.listing_sas_max)
         life = process_behind(events.socket) or await listing.started_at()
-        is_first = self._last_life is None
-        resumed = await listing.ike_sa_count() > 0 if is_first else life == self._last_life
+        is_first = self._last_process is None
+        resumed = await listing.ike_sa_count() > 0 if is_first else life == self._last_process
         algorithms = await listing.algorithms()
         plugins = frozenset(await listing.plugins()) - self._harmless_plugins
         self.peer.expect(uid=user_behind(events.socket), plugins=plugins)
@@ -463,14 +463,14 @@ class CharonFollower:
             owed = tuple(self._owed)
             await self.sender.send_until_read(encode_in_each(owed, wire_formats))
             del self._owed[: len(owed)]
-        # From here on nothing waits: whoever finds this life known finds its session too.
+        # No `await` from here on: other tasks must see `_last_process` and the session change together.
         if not resumed:
             for client in self._from_dead_charon:
                 self.table.forget(client)
             self.start_reading()
             self._owed.clear()
         self._from_dead_charon = ()
-        self._last_life = life
+        self._last_process = life
         self._session = Session(
             events=events,
             commands=commands,
@@ -489,7 +489,7 @@ class CharonFollower:
     def _stopped(self, error: Exception) -> None:
         logger.warning("lost the connection to charon: %s", error)
         self.counters["charon_stops"] += 1
-        # What it said last, deletes by an orderly shutdown among them, comes before the news of its end.
+        # Report charon's last messages, such as the deletions of an orderly shutdown, before its stop.
         self.start_reading()
         self.read_messages()
         self._session = None
@@ -502,22 +502,22 @@ class CharonFollower:
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
         for sa in ike_sas_in(message):
             if name == "ike-update" and local is not None and remote is not None:
-                # The section has the addresses from before; those after stand outside.
+                # The IKE_SA's section has the old addresses. The new ones are at the top level.
                 self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
                 if self._roamed is not None:
                     self._roamed[sa.spis] = (local, remote)
             elif name == "ike-updown" and text(message, "up") != "yes":
-                # Of passive IKE_SAs, this is the only word there is.
+                # This event is the only notification that a passive IKE_SA was deleted.
                 self._emit(self.table.ike_sa_lost(sa.spis, now_ns=_now_ns()))
             elif name == "ike-updown" and sa.has_interface_id:
-                # The HA messages about it may be unread.
+                # The HA messages that announce this IKE_SA may still be in the socket.
                 self.read_messages()
                 self._emit(self.table.cannot_be_carried(sa.spis, _INTERFACE_ID))
             elif name == "child-updown":
                 self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
 
     def _take_per_cpu(self, sa: ListedIkeSa, *, is_up: bool) -> None:
-        """Of CHILD_SAs for one processor each, HA messages say nothing."""
+        """Track per-CPU CHILD_SAs, which HA messages do not report and which cannot fail over."""
         for child in sa.children:
             if child.is_per_cpu and is_up:
                 self.read_messages()

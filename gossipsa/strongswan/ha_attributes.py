@@ -1,4 +1,4 @@
-"""Vocabulary of charon's HA plugin: message types, attributes, and the wire formats of its releases.
+"""Message types, attributes and wire formats of charon's HA plugin.
 
 Source: strongSwan, src/libcharon/plugins/ha/ha_message.h and ha_message.c (add_attribute).
 
@@ -8,9 +8,9 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_message.h and ha_message.c (add_
 | 6.0.1 | 4 | 5 | attributes of additional key exchanges (RFC 9370) |
 | 6.0.2 and later | 5 | 6 | CONDITIONS and EXTENSIONS come twice, the second with bit 31 for private ones |
 
-"Fixed" is with the fix of CVE-2026-132819, which gives identities a length of two bytes. Distributions made
-it in the release that they had, so that a wire version tells a format only together with the release.
-Releases before 5.4.0 say 3 as well but number attributes otherwise, and are refused.
+"Fixed" is the wire version with the fix for CVE-2026-132819, which gives identities a two-byte length.
+Distributions backported that fix, so a wire version identifies a format only together with the release.
+Releases before 5.4.0 also use version 3, but number the attributes differently, and are not supported.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from typing import Final
 
 @unique
 class MessageType(IntEnum):
-    """What a message tells. Numbers are the same in every wire format."""
+    """HA message types. The numbers are the same in every wire format."""
 
     IKE_ADD = 1
-    """Keys of an IKE_SA were made: nonces, secrets and transforms. It is not established yet."""
+    """An IKE_SA has keys but is not established yet. Carries nonces, secrets and transforms."""
     IKE_UPDATE = 2
-    """An IKE_SA is established: identities, addresses, configuration. Or, alone: its virtual addresses."""
+    """An IKE_SA is established (identities, addresses, connection), or an update of only its virtual IPs."""
     IKE_MID_INITIATOR = 3
     """Message ID of the next request that the sender starts."""
     IKE_MID_RESPONDER = 4
@@ -37,11 +37,11 @@ class MessageType(IntEnum):
     CHILD_ADD = 6
     CHILD_DELETE = 7
     SEGMENT_DROP = 8
-    """The sender stops to serve segments: the receiver activates them."""
+    """The sender stops serving these segments, and the receiver activates them."""
     SEGMENT_TAKE = 9
-    """The sender serves segments: the receiver makes them passive."""
+    """The sender starts serving these segments, and the receiver makes them passive."""
     STATUS = 10
-    """Heartbeat. Never sent: it arms charon's watchdog, even with monitor = no."""
+    """Heartbeat. gossipsa never sends it, because it arms charon's watchdog even with monitor = no."""
     RESYNC = 11
     """The sender has just started, and asks for the IKE_SAs in these segments."""
     IKE_IV = 12
@@ -50,8 +50,10 @@ class MessageType(IntEnum):
 
 @unique
 class Encoding(Enum):
-    """How the value of an attribute stands on the wire. No encoding carries a length of its own type, so that
-    an attribute unknown to the reader ends what can be read."""
+    """The wire encoding of an attribute's value.
+
+    Attributes have no common length field, so a message cannot be parsed past an unknown attribute.
+    """
 
     IKE_ID = "u8 IKE version, 8 B SPIi, 8 B SPIr, u8 we are the initiator"
     IDENTITY = "u8 type, u8 or u16 length, data"
@@ -79,7 +81,7 @@ class Attribute(Enum):
     LOCAL_ADDR = "LOCAL_ADDR"
     REMOTE_ADDR = "REMOTE_ADDR"
     CONFIG_NAME = "CONFIG_NAME"
-    """Of the connection in IKE messages, of the child in CHILD messages."""
+    """The connection's name in IKE messages, the child's name in CHILD messages."""
     CONDITIONS = "CONDITIONS"
     EXTENSIONS = "EXTENSIONS"
     LOCAL_VIP = "LOCAL_VIP"
@@ -87,7 +89,7 @@ class Attribute(Enum):
     REMOTE_VIP = "REMOTE_VIP"
     PEER_ADDR = "PEER_ADDR"
     INITIATOR = "INITIATOR"
-    """1 if the sender started the exchange that made the CHILD_SA."""
+    """1 if the sender initiated the exchange that created the CHILD_SA."""
     NONCE_I = "NONCE_I"
     NONCE_R = "NONCE_R"
     SECRET = "SECRET"
@@ -99,7 +101,7 @@ class Attribute(Enum):
     ALG_OLD_PRF = "ALG_OLD_PRF"
     ALG_ENCR = "ALG_ENCR"
     ALG_ENCR_LEN = "ALG_ENCR_LEN"
-    """In bits, whatever the comment in charon's source says."""
+    """In bits, despite the comment in charon's source."""
     ALG_INTEG = "ALG_INTEG"
     ALG_DH = "ALG_DH"
     ALG_ADD_KES = "ALG_ADD_KES"
@@ -115,9 +117,9 @@ class Attribute(Enum):
     SEGMENT = "SEGMENT"
     ESN = "ESN"
     IKE_VERSION = "IKE_VERSION"
-    """Stands before IKE_ID in IKE_ADD: charon makes the IKE_SA when it reads IKE_ID."""
+    """Must precede IKE_ID in IKE_ADD, because charon creates the IKE_SA when it reads IKE_ID."""
     LOCAL_DH = "LOCAL_DH"
-    """This and what follows: IKEv1 only."""
+    """This and the following attributes are for IKEv1 only."""
     REMOTE_DH = "REMOTE_DH"
     PSK = "PSK"
     IV = "IV"
@@ -177,18 +179,18 @@ PRIVATE_SET_BIT: Final = 1 << 31
 
 
 CONDITION_PPK: Final = 1 << 13
-"""In CONDITIONS: a postquantum preshared key (RFC 8784) was used, if only for a predecessor."""
+"""Bit in CONDITIONS: this IKE_SA or a predecessor used a post-quantum preshared key (RFC 8784)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WireFormat:
-    """How one charon writes its messages, and the only way in which it reads them.
+    """The HA message format of a charon build, which reads no other format.
 
     Attributes:
-        version: the first byte of every message; charon leaves aside what begins otherwise.
-        attributes: by their numbers.
-        identity_length_bytes: of the length that stands in front of an identity.
-        has_private_bits: CONDITIONS and EXTENSIONS come twice.
+        version: the first byte of every message. charon ignores messages of other versions.
+        attributes: the attributes, by number.
+        identity_length_bytes: the size of an identity's length field.
+        has_private_bits: CONDITIONS and EXTENSIONS are sent twice, the second time with the private bits.
     """
 
     version: int
@@ -196,9 +198,9 @@ class WireFormat:
     identity_length_bytes: int = 1
     has_private_bits: bool = False
     destroys_half_open: bool = False
-    """Whoever speaks it destroys IKE_SAs that are being set up when their segment is switched."""
+    """True if a charon with this format destroys half-open IKE_SAs when their segment is flipped."""
     numbers: Mapping[Attribute, int] = field(init=False, repr=False, compare=False)
-    """Of the attributes."""
+    """The inverse of `attributes`."""
 
     def __post_init__(self) -> None:
         numbers = {attribute: number for number, attribute in self.attributes.items()}
@@ -206,7 +208,7 @@ class WireFormat:
 
 
 def _with_fix(released: WireFormat) -> tuple[WireFormat, WireFormat]:
-    """Return a format as released, and as it is with the fix of CVE-2026-132819."""
+    """Return a format as released, and its variant with the fix for CVE-2026-132819."""
     return released, replace(released, version=released.version + 1, identity_length_bytes=2)
 
 
@@ -224,10 +226,10 @@ _FORMATS: Final = _with_fix(
 
 
 def release_numbers(release: str) -> tuple[int, ...]:
-    """Return the numbers of a strongSwan release; none if it is not told by numbers.
+    """Parse a strongSwan version into numbers. Returns an empty tuple if it is not numeric.
 
     Args:
-        release: as VICI's version command has it, such as "5.9.8" or "6.0.2dr1".
+        release: from VICI's `version` command, such as "5.9.8" or "6.0.2dr1".
     """
     numbers = []
     for part in release.split(".")[:3]:
@@ -239,7 +241,7 @@ def release_numbers(release: str) -> tuple[int, ...]:
 
 
 def wire_formats_of_release(release: str) -> tuple[WireFormat, ...]:
-    """Return the formats that a strongSwan release may speak; none if it is not known here."""
+    """Return the formats that a strongSwan release may use; empty if the release is unsupported."""
     numbers = release_numbers(release)
     if numbers < (5, 4):
         return ()

@@ -1,7 +1,7 @@
-"""Datagrams of charon's HA plugin: ``version(1) type(1) { attribute(1) value }*``, numbers big-endian.
+"""Codec for charon's HA datagrams: ``version(1) type(1) { attribute(1) value }*``.
 
-Source: strongSwan, src/libcharon/plugins/ha/ha_message.c. SPIs and CPIs are the exception: charon takes
-what it holds in network order for a host integer, so that they are swapped on a little-endian CPU.
+Source: strongSwan, src/libcharon/plugins/ha/ha_message.c. Numbers are big-endian, except SPIs and CPIs:
+charon treats these network-order values as host integers, so they are byte-swapped on a little-endian CPU.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from gossipsa.strongswan.ha_attributes import ENCODINGS, Attribute, Encoding, Me
 
 ByteOrder = Literal["little", "big"]
 
-# Both are of Linux, where charon runs; AF_INET6 differs between systems, and nothing here touches a socket.
+# Linux's values, as charon sends them. `socket.AF_INET6` differs between systems.
 _AF_INET: Final = 2
 _AF_INET6: Final = 10
 _ADDRESS_BYTES_OF_FAMILY: Final = {_AF_INET: 4, _AF_INET6: 16}
@@ -40,20 +40,20 @@ _NUMBER_BYTES: Final = {Encoding.U8: 1, Encoding.U16: 2, Encoding.U32: 4, Encodi
 _CPU_ORDERED: Final = (Encoding.SPI, Encoding.CPI)
 
 ATTRIBUTES_MAX: Final = 1024
-"""Of one message. Charon's largest have a few dozen."""
+"""The most attributes allowed in a message. charon's largest messages have a few dozen."""
 
 
 class HaDecodeError(PeerError):
-    """A datagram that is no HA message in a format spoken here. Its text never quotes the datagram."""
+    """A datagram is not an HA message in a supported format. The error text never quotes the datagram."""
 
 
 class HaEncodeError(CallerError):
-    """A message that cannot be put into the wire format asked for."""
+    """A message cannot be encoded in the requested wire format."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IkeId:
-    """Names an IKE_SA."""
+    """Identifies an IKE_SA in an HA message."""
 
     version: int
     """Major version of IKE, 1 or 2."""
@@ -64,7 +64,7 @@ class IkeId:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HaTrafficSelector:
-    """A traffic selector, and charon's mark on those that follow the client's address."""
+    """A traffic selector with charon's `dynamic` flag, which marks selectors that follow the address."""
 
     selector: TrafficSelector
     dynamic: bool = False
@@ -77,7 +77,7 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class HaMessage:
-    """One message: its type and its attributes in their order. Secrets do not show in its repr."""
+    """An HA message: its type and its attributes, in order. Its repr hides secrets."""
 
     type: MessageType
     attributes: tuple[tuple[Attribute, HaValue], ...]
@@ -99,7 +99,7 @@ class HaMessage:
 
 
 def format_of(data: bytes, formats: Sequence[WireFormat]) -> WireFormat:
-    """Return which of some formats a datagram is in. Raises HaDecodeError if it is none of them."""
+    """Return the format that matches a datagram's version. Raises HaDecodeError if none does."""
     if len(data) < 2:
         raise HaDecodeError("HA message is shorter than its header")
     for wire_format in formats:
@@ -110,15 +110,15 @@ def format_of(data: bytes, formats: Sequence[WireFormat]) -> WireFormat:
 
 
 def decode(data: bytes, wire_format: WireFormat, *, byteorder: ByteOrder = sys.byteorder) -> HaMessage:
-    """Read one datagram.
+    """Decode one datagram.
 
     Args:
-        data: the payload of the UDP datagram.
-        wire_format: as `format_of` has it.
-        byteorder: of the CPU that charon runs on.
+        data: the UDP payload.
+        wire_format: the result of `format_of`.
+        byteorder: the byte order of charon's CPU.
 
     Raises:
-        HaDecodeError: another version, an unknown type or attribute, truncation, or a value that cannot be.
+        HaDecodeError: wrong version, unknown type or attribute, truncation, or an invalid value.
     """
     format_of(data, (wire_format,))
     number = data[1]
@@ -140,15 +140,10 @@ def decode(data: bytes, wire_format: WireFormat, *, byteorder: ByteOrder = sys.b
 
 
 def encode(message: HaMessage, wire_format: WireFormat, *, byteorder: ByteOrder = sys.byteorder) -> bytes:
-    """Return the datagram of a message.
-
-    Args:
-        message: what to say.
-        wire_format: that charon speaks.
-        byteorder: of the CPU that charon runs on.
+    """Encode a message as a datagram. `byteorder` is the byte order of charon's CPU.
 
     Raises:
-        HaEncodeError: an attribute that the format does not have, or a value that does not fit its attribute.
+        HaEncodeError: the format lacks an attribute, or a value does not fit its attribute.
     """
     if len(message.attributes) > ATTRIBUTES_MAX:
         raise HaEncodeError(f"HA message has more than {ATTRIBUTES_MAX} attributes")
@@ -166,9 +161,9 @@ def encode(message: HaMessage, wire_format: WireFormat, *, byteorder: ByteOrder 
 
 
 def encode_in_each(messages: Iterable[HaMessage], formats: Sequence[WireFormat]) -> list[bytes]:
-    """Return datagrams for a charon that speaks one of some formats: all messages, in one after another.
+    """Encode all messages once per format, for a charon whose exact format is not known yet.
 
-    Charon leaves aside those in the others. Raises HaEncodeError as `encode` does, if all formats do.
+    charon ignores the datagrams in the other formats. Raises HaEncodeError only if every format fails.
     """
     messages = tuple(messages)
     datagrams: list[bytes] = []
@@ -184,7 +179,7 @@ def encode_in_each(messages: Iterable[HaMessage], formats: Sequence[WireFormat])
 
 
 class _Reader:
-    """Walks over a datagram; every step raises HaDecodeError where the bytes end."""
+    """A cursor over a datagram. Reading past the end raises HaDecodeError."""
 
     def __init__(self, data: bytes, wire_format: WireFormat, *, offset: int, byteorder: ByteOrder) -> None:
         self._data = data

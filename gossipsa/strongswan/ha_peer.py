@@ -13,8 +13,8 @@ from gossipsa.ha_guard.protection import describe_foreign
 from gossipsa.ha_guard.sockets import udp_sockets
 from gossipsa.identifiers import Endpoint
 
-_LOOKS = 3
-"""The kernel's table can omit a socket if others are closed while it is read."""
+_READ_ATTEMPTS = 3
+"""How often to read the kernel's socket table, which can omit a socket if others are closed meanwhile."""
 
 
 class HaPeer:
@@ -35,7 +35,8 @@ class HaPeer:
     def refusal(self) -> str | None:
         """Return why this charon's link cannot be trusted, or None if it can.
 
-        A positive answer stands until `expect`: no other socket can bind either end while charon lives, and
+        A successful check is cached until `expect` is called: no other socket can bind either end while
+        charon lives, and
         the messages that charon sent before it exited must still be read.
         """
         if self._is_verified:
@@ -45,7 +46,7 @@ class HaPeer:
         return reason
 
     def refusal_to_send(self) -> str | None:
-        """Like `refusal`, but look again: charon may have exited and left its port to another process."""
+        """Like `refusal`, but check the socket again: another process may have the port if charon exited."""
         return self._missing_socket() if self._is_verified else self.refusal()
 
     def _foreign_socket(self) -> str | None:
@@ -66,7 +67,7 @@ class HaPeer:
     def _missing_socket(self) -> str | None:
         wanted = (self._theirs, self._ours)
         try:
-            for _ in range(_LOOKS):
+            for _ in range(_READ_ATTEMPTS):
                 bound = udp_sockets(self._theirs.port, versions=(self._theirs.address.version,))
                 if any((each.local, each.remote) == wanted and each.uid in self._uids for each in bound):
                     return None

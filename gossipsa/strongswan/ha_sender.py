@@ -1,4 +1,4 @@
-"""Sends HA messages no faster than charon reads them, and tells whether it read them all."""
+"""Sends HA messages no faster than charon reads them, and detects lost datagrams."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ BURST_DATAGRAMS = 64
 
 _TRIES_MAX = 5
 _LOOK_S = (0.001, 0.02)
-"""Least and longest time between two looks at the queue: each takes processor time that charon may want."""
+"""Minimum and maximum interval for polling charon's receive queue. Polling competes with charon for CPU."""
 _BLIND_BURST_S = 0.05
 
 
@@ -35,7 +35,7 @@ class HaSender:
     """Sends in bursts, and waits after each until charon has read it.
 
     Attributes:
-        is_heard: to be set to False when charon no longer reads; whoever waits for it gives up then.
+        is_heard: set this to False when charon is gone, to make a waiting `send` fail.
     """
 
     def __init__(
@@ -48,12 +48,12 @@ class HaSender:
         self.is_heard = True
 
     async def send(self, datagrams: Sequence[bytes]) -> Delivery:
-        """Send datagrams in order; return when charon has read them.
+        """Send datagrams in order, and wait until charon has read them.
 
-        The last of them may still be at work in charon.
+        charon may still be processing the last one when this returns.
 
         Raises:
-            CharonUnavailableError: charon is not there, or does not read.
+            CharonUnavailableError: charon is not running, or does not read its socket.
         """
         before = self._queue.look()
         for start in range(0, len(datagrams), BURST_DATAGRAMS):
@@ -66,10 +66,10 @@ class HaSender:
         return Delivery.READ if after.drops == before.drops else Delivery.LOST
 
     async def send_until_read(self, datagrams: Sequence[bytes]) -> Delivery:
-        """Send datagrams that may come twice again and again, until none is lost.
+        """Send idempotent datagrams, and repeat all of them if any is lost.
 
         Raises:
-            CharonUnavailableError: as `send`; or charon keeps losing some.
+            CharonUnavailableError: as for `send`, or datagrams were lost on every attempt.
         """
         for _ in range(_TRIES_MAX):
             delivery = await self.send(datagrams)
@@ -82,7 +82,7 @@ class HaSender:
         """Send a few datagrams without a pause between them.
 
         Raises:
-            CharonUnavailableError: charon is not there, or another process has its port.
+            CharonUnavailableError: charon is not running, or another process has its port.
         """
         if self._peer is not None and (refusal := self._peer.refusal_to_send()):
             raise CharonUnavailableError(refusal)
@@ -100,14 +100,14 @@ class HaSender:
                 if state.bytes == 0:
                     return state
                 if last:
-                    # By then charon has read the rest, if it goes on as it did.
+                    # Estimate from charon's reading rate when the queue will be empty.
                     read = last - state.bytes
                     pause_s *= state.bytes / read if read > 0 else 2
                     pause_s = min(max(pause_s, _LOOK_S[0]), _LOOK_S[1])
                 last = state.bytes
                 await trio.sleep(pause_s)
             if self.is_heard:
-                # Nothing tells how far charon is; this is slower than any charon measured.
+                # The queue is not visible. This pause is longer than any measured charon needed.
                 await trio.sleep(_BLIND_BURST_S)
                 return None
         raise CharonUnavailableError("charon does not read HA messages")

@@ -29,13 +29,13 @@ class HaSocket:
     """A bound and connected UDP socket.
 
     Attributes:
-        refused_count: datagrams that charon was not there to receive.
-        overflow_count: datagrams that charon sent and our receive buffer had no room for.
+        refused_count: datagrams that were refused because charon was not listening.
+        overflow_count: datagrams from charon that were dropped because the receive buffer was full.
         foreign_count: datagrams from other addresses, queued before the socket was connected, and discarded.
     """
 
     def __init__(self, connected: socket.socket, *, receive_buffer_bytes: int) -> None:
-        """Take over a socket that is bound and connected, and close it in the end."""
+        """Take ownership of a bound and connected socket."""
         self._socket = connected
         self._socket.setblocking(False)
         self.refused_count = 0
@@ -48,7 +48,7 @@ class HaSocket:
 
     @classmethod
     def open(cls, *, local: Endpoint, remote: Endpoint, receive_buffer_bytes: int) -> HaSocket:
-        """Bind and connect a socket of our own. Raises OSError."""
+        """Create, bind and connect a new socket. Raises OSError."""
         family = socket.AF_INET if local.address.version == 4 else socket.AF_INET6
         opened = socket.socket(family, socket.SOCK_DGRAM)
         try:
@@ -66,7 +66,7 @@ class HaSocket:
         await trio.lowlevel.wait_readable(self._socket)
 
     def receive_batch(self) -> list[bytes]:
-        """Return the datagrams that are there, in order; at most BATCH_DATAGRAMS_MAX. Never waits."""
+        """Return up to BATCH_DATAGRAMS_MAX queued datagrams, in order, without blocking."""
         batch: list[bytes] = []
         while len(batch) < BATCH_DATAGRAMS_MAX:
             try:
@@ -77,7 +77,7 @@ class HaSocket:
             except BlockingIOError:
                 break
             except ConnectionRefusedError:
-                # Left behind by something sent while charon was not there.
+                # A pending error from an earlier send, when charon was not listening.
                 self.refused_count += 1
                 continue
             for level, kind, value in ancillary:
@@ -90,8 +90,8 @@ class HaSocket:
         return batch
 
     def send(self, *datagrams: bytes) -> bool:
-        """Send datagrams; False if charon is not there to receive them. Never waits. Raises OSError."""
-        # A refusal that is still pending would be reported now, and the first not be sent.
+        """Send datagrams without blocking. Returns False if charon is not listening. Raises OSError."""
+        # Clear any pending error, which would otherwise make the first send fail.
         self._was_refused()
         try:
             for data in datagrams:
@@ -99,7 +99,7 @@ class HaSocket:
         except ConnectionRefusedError:
             self.refused_count += 1
             return False
-        # Over loopback the refusal is there by the time the call returns.
+        # On loopback, the ICMP error has arrived by the time `send` returns.
         return not self._was_refused()
 
     def _was_refused(self) -> bool:

@@ -1,4 +1,4 @@
-"""A client as charon is to be told of it: encoded, and short enough for charon to read. No IO."""
+"""Encodes the HA messages that import a client, and checks them against charon's size limit. No IO."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from gossipsa.strongswan.import_plan import delete_messages, import_stages
 _SELECTOR_BYTES = {4: 16, 6: 40}
 _ADDRESS_BYTES = 20
 _NUMBERS_BYTES = 180
-"""Of everything else in a message, names of attributes included: more than there is."""
+"""Upper bound on the size of a message's other content, including attribute tags."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportDatagrams:
-    """What is sent for one client; `import_plan` says in which order."""
+    """The datagrams that import one client. `import_plan` explains their order."""
 
     deletes: tuple[bytes, ...]
     stages: tuple[tuple[bytes, ...], ...]
@@ -33,15 +33,15 @@ class ImportDatagrams:
 
     @property
     def first(self) -> tuple[bytes, ...]:
-        """What can be sent at once: remains of the client go, then its oldest IKE_SA comes."""
+        """The datagrams to send first: the deletion of any leftover SAs, then the oldest IKE_SA."""
         return (*self.deletes, *self.stages[0])
 
 
 def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes_max: int) -> ImportDatagrams:
-    """Encode a client for a charon that speaks one of some formats.
+    """Encode a client in each format that charon may use.
 
     Raises:
-        CharonRefusedError: something of it fits into no message, or into none that charon reads.
+        CharonRefusedError: the client cannot be encoded, or a message exceeds `bytes_max`.
     """
 
     def encoded(messages: Sequence[HaMessage]) -> tuple[bytes, ...]:
@@ -62,13 +62,13 @@ def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes
 
     return ImportDatagrams(
         deletes=encoded(delete_messages(state)),
-        # What a release may speak differs in how a message is written, not in what it says.
+        # The formats of one release differ only in encoding, so any of them gives the same messages.
         stages=tuple(encoded(stage) for stage in import_stages(state, formats[0])),
     )
 
 
 def is_surely_short(state: ClientState, *, bytes_max: int) -> bool:
-    """True if no message of a client can come near a length: cheaper than to encode it."""
+    """True if a cheap estimate shows that none of the client's messages can exceed `bytes_max`."""
     return (
         max(*map(_ike_bytes, state.ike_sas), *map(_child_bytes, state.children), _NUMBERS_BYTES) <= bytes_max
     )

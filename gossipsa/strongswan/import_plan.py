@@ -1,4 +1,4 @@
-"""The HA messages that put a client into a charon, and those that activate and remove it. No IO.
+"""Builds the HA messages that import, activate and delete a client in charon. No IO.
 
 Source: strongSwan, src/libcharon/plugins/ha/ha_dispatcher.c.
 """
@@ -16,21 +16,21 @@ from gossipsa.strongswan.sa_translation import split_bits
 _Attributes = list[tuple[Attribute, HaValue]]
 
 MESSAGE_BYTES_MAX = 2048
-"""Charon throws away longer datagrams, unless charon.plugins.ha.buflen says otherwise."""
+"""charon discards longer datagrams, unless charon.plugins.ha.buflen is raised."""
 
 
 def import_stages(state: ClientState, wire_format: WireFormat) -> tuple[tuple[HaMessage, ...], ...]:
-    """Return the messages that install a client, passive, one stage an IKE_SA, the oldest first.
+    """Return the messages that import a client as passive, in one stage per IKE_SA, oldest first.
 
-    Each stage adds an IKE_SA, and the CHILD_SAs that were negotiated under it; the next one's IKE_SA replaces
-    it and inherits the CHILD_SAs. A stage may be sent only when charon is known to have the one before:
-    charon follows a null pointer, and dies, when an IKE_SA replaces one that has no connection yet.
+    Each stage adds an IKE_SA and the CHILD_SAs negotiated under it. The next stage's IKE_SA replaces it and
+    inherits the CHILD_SAs. Send a stage only when charon is known to have the previous one: charon crashes on
+    a null pointer if an IKE_SA replaces one that has no connection yet.
 
-    Addresses that the client announced (PEER_ADDR) are left out: charon would try them on its own.
+    The client's additional addresses (PEER_ADDR) are omitted, because charon would try them on its own.
 
     Args:
-        state: with this gateway's own address and port in `local`.
-        wire_format: that charon speaks.
+        state: the client, with this gateway's address and port in `local`.
+        wire_format: charon's format.
     """
     stages = []
     for number, sa in enumerate(state.ike_sas):
@@ -45,9 +45,9 @@ def import_stages(state: ClientState, wire_format: WireFormat) -> tuple[tuple[Ha
 
 
 def delete_messages(state: ClientState) -> tuple[HaMessage, ...]:
-    """Return the messages that remove every IKE_SA of a client, and so its CHILD_SAs.
+    """Return the messages that delete all IKE_SAs of a client, and with them its CHILD_SAs.
 
-    Charon destroys them without telling the client; IKE_SAs that it does not have it ignores.
+    charon does not notify the client, and ignores IKE_SAs that it does not have.
     """
     return tuple(
         HaMessage(MessageType.IKE_DELETE, (_ike_id(sa.spis, we_initiated=sa.we_initiated),))
@@ -76,8 +76,8 @@ def remote_address_message(sa: IkeSa, remote: Endpoint) -> HaMessage:
 def segment_flip_messages(segment: int) -> tuple[HaMessage, HaMessage]:
     """Return the two messages that activate every passive IKE_SA of a segment.
 
-    The first makes charon passive, the second active again, so that it goes through all IKE_SAs. Until the
-    second arrives, charon ignores every client in the segment: it is to be sent again to be sure.
+    The first makes the segment passive and the second active again. In between, charon ignores all clients of
+    the segment, so repeat the second message if it may have been lost.
     """
     take = HaMessage(MessageType.SEGMENT_TAKE, ((Attribute.SEGMENT, segment),))
     drop = HaMessage(MessageType.SEGMENT_DROP, ((Attribute.SEGMENT, segment),))
@@ -85,13 +85,13 @@ def segment_flip_messages(segment: int) -> tuple[HaMessage, HaMessage]:
 
 
 def resync_message(segment_count: int) -> HaMessage:
-    """Return the message that asks charon for all its IKE_SAs; it rekeys every CHILD_SA as it answers."""
+    """Return the message that requests all of charon's IKE_SAs. It makes charon rekey every CHILD_SA."""
     segments = tuple((Attribute.SEGMENT, segment) for segment in range(1, segment_count + 1))
     return HaMessage(MessageType.RESYNC, segments)
 
 
 def with_local_endpoint(state: ClientState, local: Endpoint) -> ClientState:
-    """Return a client's state as it is to be at another gateway's address."""
+    """Return a client's state with another local endpoint in all its IKE_SAs."""
     sas = tuple(msgspec.structs.replace(sa, local=local) for sa in state.ike_sas)
     return msgspec.structs.replace(state, ike_sas=sas)
 
@@ -139,7 +139,7 @@ def _ike_update(sa: IkeSa, wire_format: WireFormat, *, is_first: bool) -> HaMess
     attributes += [(Attribute.EXTENSIONS, word) for word in split_bits(sa.extensions, wire_format)]
     attributes.append((Attribute.CONFIG_NAME, sa.connection))
     if is_first:
-        # A replacement inherits them; to set them again would withdraw them first.
+        # Later IKE_SAs inherit the virtual IPs. Setting them again would remove them first.
         attributes += [
             (Attribute.REMOTE_VIP, Endpoint(address=address, port=0)) for address in sa.virtual_addresses
         ]
@@ -147,7 +147,7 @@ def _ike_update(sa: IkeSa, wire_format: WireFormat, *, is_first: bool) -> HaMess
 
 
 def _message_ids(sa: IkeSa) -> list[HaMessage]:
-    """Charon ignores a message ID of 0, which is what a new IKE_SA has anyway."""
+    """Return the messages that set an IKE_SA's message IDs. charon ignores 0, the initial value."""
     numbers = (
         (MessageType.IKE_MID_INITIATOR, sa.message_id_initiator),
         (MessageType.IKE_MID_RESPONDER, sa.message_id_responder),

@@ -1,9 +1,11 @@
-"""Puts clients into charon, and makes sure of it.
+"""Imports clients into charon, and verifies the import.
 
-Charon takes HA messages in order, in one thread, and answers none. Three things make up for that: it is sent
-no more than its receive buffer holds, the kernel tells whether any datagram was dropped, and VICI lists what
-came of it. A client of whom anything was lost is deleted and sent again: twice the same IKE_SA in charon is
-two entries, and the second one's failure takes the first one's kernel SAs away.
+charon processes HA messages in order, in one thread, and acknowledges none. The importer therefore sends no
+more than charon's receive buffer holds, checks the kernel's drop counter, and falls back to a VICI listing if
+the counter is not visible.
+
+After a loss, the affected clients are deleted before they are sent again. Otherwise charon would have two
+entries for one IKE_SA, and the failure of the second would remove the kernel SAs of the first.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ class _Prepared:
     """A client ready to be sent."""
 
     number: int
-    """Its place in the batch."""
+    """The client's index in the batch."""
     state: ClientState
     datagrams: ImportDatagrams
 
@@ -53,7 +55,7 @@ class Importer:
         means: CharonMeans,
         listing: CharonListing,
     ) -> tuple[Answer, ...]:
-        """Import clients, passive. Each state carries this gateway's own addresses."""
+        """Import clients as passive IKE_SAs. Each state must already have this gateway's local address."""
         answers: list[Answer] = [None] * len(states)
         prepared = []
         for number, state in enumerate(states):
@@ -97,7 +99,7 @@ class Importer:
                 return delivery
             going_on = [client for client in going_on if number < len(client.datagrams.stages)]
             if delivery is Delivery.UNKNOWN:
-                # Charon dies of an IKE_SA that replaces one without connection: see import_stages.
+                # charon crashes if the previous stage is missing. See `import_stages`.
                 listed = await listing.ike_sas()
                 going_on = [client for client in going_on if _has_stage(client, number - 1, listed)]
             next_delivery = await self._sender.send(
@@ -110,14 +112,14 @@ class Importer:
     async def _verify(
         self, sent: Sequence[_Prepared], answers: list[Answer], listing: CharonListing, *, all_read: bool
     ) -> None:
-        """Wait until charon is done with what it read; enter what it did not install into `answers`."""
+        """Wait until charon has processed the import, and record each failure in `answers`."""
         unverified = list(sent)
         if not sent:
             return
         try:
             if all_read:
-                # The kernel tells of what is missing. Charon asks it about each CHILD_SA that it lists, while
-                # clients wait.
+                # Missing SAs are detected in the kernel. A listing would delay the clients, because charon
+                # queries the kernel for each listed CHILD_SA.
                 await listing.settle()
                 return
             for _ in range(_LISTINGS_MAX):
@@ -135,7 +137,7 @@ class Importer:
 
 
 def _chunks(prepared: Sequence[_Prepared]) -> list[list[_Prepared]]:
-    """Cut into runs that fit into charon's receive buffer, so that a loss costs one run only."""
+    """Split a batch into chunks that fit charon's receive buffer, so that a loss affects only one chunk."""
     chunks: list[list[_Prepared]] = []
     datagrams = 0
     for client in prepared:
@@ -153,7 +155,7 @@ def _has_stage(client: _Prepared, number: int, listed: Mapping[IkeSpis, ListedIk
 
 
 def _missing(state: ClientState, listed: Mapping[IkeSpis, ListedIkeSa]) -> str:
-    """Say what charon lacks of a client; an empty text if nothing."""
+    """Describe which of a client's SAs charon lacks. Returns "" if it has all of them."""
     found = listed.get(state.ike_sa.spis)
     if found is None:
         return "charon did not install the IKE_SA; see charon's log"

@@ -25,7 +25,7 @@ class Line(NamedTuple):
 
     is_indented: bool
     words: tuple[str, ...]
-    """Those before the equals sign, if there is one."""
+    """The words before the equals sign, or all words if there is none."""
     value: str | None
     """What follows the equals sign; None without one."""
 
@@ -130,7 +130,7 @@ def _connection(name: str, sections: Mapping[str, _Section]) -> IpsecConnection:
 
 
 def _weakest_first(name: str, sections: Mapping[str, _Section]) -> Iterator[str]:
-    """The section and all that it inherits from. Each overrides its parents; a later `also` an earlier."""
+    """Yield the section and its ancestors, weakest first. A later `also` overrides an earlier one."""
     if _DEFAULT in sections:
         yield _DEFAULT
     seen = {_DEFAULT, name}

@@ -1,4 +1,4 @@
-"""Lists what charon has, by VICI."""
+"""Queries charon's SAs, connections and statistics over VICI."""
 
 from __future__ import annotations
 
@@ -14,26 +14,27 @@ from gossipsa.strongswan.sa_listing import (
 from gossipsa.strongswan.vici import ViciCommands, message_of
 from gossipsa.strongswan.vici_codec import subsections, text
 
-# Charon numbers IKE_SAs from 1 up and never gets there.
+# A unique ID that matches no IKE_SA: charon counts up from 1 and never reaches it.
 _NO_UNIQUE_ID = str(2**32 - 1)
 
 
 class CharonListing:
-    """Questions about the state of one life of charon.
+    """Queries the state of one charon process.
 
-    Every method raises CharonUnavailableError when that life ends.
+    Every method raises CharonUnavailableError if that process has exited.
     """
 
     def __init__(self, commands: ViciCommands, *, listing_sas_max: int) -> None:
         self._commands = commands
         self._listing_sas_max = listing_sas_max
         self._connections: dict[bytes, dict[str, ListedConnection]] = {}
-        """What the messages of the last listing said: they rarely change, and are long to read."""
+        """Cache of decoded connections, by raw message. They rarely change and are slow to decode.
+        """
 
     async def ike_sas(self, *, connection: str | None = None) -> dict[IkeSpis, ListedIkeSa]:
-        """List IKE_SAs, of one connection or all, waiting for those that charon works on just then.
+        """List all IKE_SAs, or those of one connection. Waits for IKE_SAs that charon is working on.
 
-        Charon asks the kernel about each CHILD_SA for it: dear when there are many.
+        This is expensive with many clients, because charon queries the kernel for each CHILD_SA.
         """
         found: dict[IkeSpis, ListedIkeSa] = {}
 
@@ -45,11 +46,11 @@ class CharonListing:
         return found
 
     async def settle(self) -> None:
-        """Wait until charon was once done with each IKE_SA, without listing any."""
+        """Wait until charon has finished its current work on each IKE_SA, without listing any."""
         await self._commands.stream("list-sas", "list-sa", {"ike-id": _NO_UNIQUE_ID}, lambda _: None)
 
     async def ike_sa_count(self) -> int:
-        """Count IKE_SAs, those not established included."""
+        """Count all IKE_SAs, including half-open ones."""
         stats = subsections(await self._commands.request("stats"))
         count = text(stats.get("ikesas", {}), "total")
         return int(count) if count.isdecimal() else 0
@@ -61,7 +62,7 @@ class CharonListing:
         return int(count) if count.isdecimal() else 0
 
     async def started_at(self) -> str:
-        """Return when charon started, as it tells it: to the second."""
+        """Return charon's start time as it reports it, with a resolution of one second."""
         stats = subsections(await self._commands.request("stats"))
         return text(stats.get("uptime", {}), "since")
 
@@ -71,11 +72,11 @@ class CharonListing:
         return tuple(plugins) if isinstance(plugins, list | tuple) else ()
 
     async def is_short(self) -> bool:
-        """Tell whether there are so few IKE_SAs that listing all is cheap."""
+        """True if charon has so few IKE_SAs that listing all of them is cheap."""
         return await self.ike_sa_count() <= self._listing_sas_max
 
     async def algorithms(self) -> frozenset[str]:
-        """Names of the ciphers, signers and PRFs that charon's plugins have; none if it cannot tell."""
+        """Return the names of charon's encryption, integrity and PRF algorithms; empty if not reported."""
         try:
             kinds = subsections(await self._commands.request("get-algorithms"))
         except CharonRefusedError:

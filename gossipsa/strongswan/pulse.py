@@ -1,6 +1,6 @@
-"""Finds out that a charon hangs: it lives, its sockets are open, and it answers nothing.
+"""Detects a charon that hangs: its process and sockets exist, but it does not respond.
 
-A loaded machine makes charon slow as well. What tells the two apart is whether it is at work.
+A charon on a loaded machine also responds late. The difference is that its process is busy.
 """
 
 from __future__ import annotations
@@ -15,23 +15,23 @@ from gossipsa.strongswan.vici import ViciConnection
 
 _PAUSE_S = 0.5
 _PATIENCE_S = 1.0
-"""With an idle charon that does not answer."""
+"""How long an idle charon may take to respond."""
 _WORKING_PATIENCE_NS = 60 * 10**9
-"""With one that is at work: thousands who connect at once come before us."""
-_OVERSLEPT_S = 0.2
-"""If we were that late ourselves, the answer may be there and not read yet."""
+"""How long a busy charon may take. Thousands of connecting clients may be queued ahead of the request."""
+_LATE_WAKEUP_S = 0.2
+"""If gossipsa itself wakes up this late, the response may have arrived without being read yet."""
 
 
 async def until_silent(path: Path, process: CharonProcess | None, *, timeout_ns: int) -> None:
-    """Ask charon for a sign of life again and again; end when there is none.
+    """Poll charon over VICI until it fails to respond.
 
     Args:
-        path: of its VICI socket.
-        process: None if it cannot be seen.
-        timeout_ns: how long one whose process cannot be seen may take to answer.
+        path: charon's VICI socket.
+        process: charon's process, or None if it is not visible.
+        timeout_ns: the response timeout to use if the process is not visible.
 
     Raises:
-        CharonUnavailableError: always.
+        CharonUnavailableError: always, once charon stops responding.
     """
     connection = await ViciConnection.connect(
         path, timeout_ns=timeout_ns if process is None else _WORKING_PATIENCE_NS
@@ -49,7 +49,7 @@ async def _ask(connection: ViciConnection, process: CharonProcess | None) -> Non
 
     async def ask() -> None:
         try:
-            # Costs charon nothing, and one of its threads.
+            # A trivial request, which still needs one of charon's threads to be free.
             await connection.request("version")
         except CharonUnavailableError as error:
             failures.append(error)
@@ -67,7 +67,7 @@ async def _ask(connection: ViciConnection, process: CharonProcess | None) -> Non
 
 
 async def _until_idle(process: CharonProcess | None) -> None:
-    """Return when charon had time to answer, and did nothing with it. Never, if that cannot be seen."""
+    """Return once charon has been idle for `_PATIENCE_S`. Never returns if its process is not visible."""
     if process is None:
         await trio.sleep_forever()
     is_at_work = True
@@ -75,7 +75,7 @@ async def _until_idle(process: CharonProcess | None) -> None:
         ticks, due_s = cpu_ticks(process), trio.current_time() + _PATIENCE_S
         await trio.sleep_until(due_s)
         is_at_work = (
-            trio.current_time() - due_s > _OVERSLEPT_S
+            trio.current_time() - due_s > _LATE_WAKEUP_S
             or cpu_ticks(process) > ticks
             or wants_processor(process)
         )

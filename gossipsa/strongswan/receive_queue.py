@@ -1,4 +1,4 @@
-"""How full charon's HA socket is: what paces our sending, since UDP on loopback has no flow control.
+"""Reads the fill level of charon's HA socket, to pace the sender. UDP has no flow control.
 
 Source: Linux, Documentation/networking/proc_net_tcp.rst and net/ipv4/udp.c (udp4_format_sock).
 """
@@ -17,23 +17,23 @@ _READ_BYTES = 1 << 16
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueState:
-    """One look at a UDP socket's receive queue."""
+    """A snapshot of a UDP socket's receive queue."""
 
     bytes: int
-    """Memory that waiting datagrams take; 0 if every one was read."""
+    """Memory used by queued datagrams; 0 if all have been read."""
     drops: int
-    """Datagrams dropped since the socket exists, for want of room."""
+    """Datagrams dropped because the queue was full, since the socket was created."""
 
 
 class ReceiveQueue:
-    """Of the socket bound to `local` and connected to `remote`, in our network namespace."""
+    """The queue of the socket bound to `local` and connected to `remote`, in this network namespace."""
 
     def __init__(self, *, local: Endpoint, remote: Endpoint, proc: Path = Path("/proc/self/net")) -> None:
         self._path = proc / ("udp" if local.address.version == 4 else "udp6")
         self._ends = f" {_hex(local)} {_hex(remote)} ".encode()
 
     def look(self) -> QueueState | None:
-        """Return the state of the queue, or None if there is no such socket, or none that can be seen."""
+        """Return the state of the queue, or None if the socket does not exist or is not visible."""
         try:
             table = self._read()
         except OSError:
@@ -47,7 +47,7 @@ class ReceiveQueue:
             return None
 
     def _read(self) -> bytes:
-        """Read as far as our line. While clients are imported we look every few milliseconds."""
+        """Read the table only up to the socket's line, since imports poll it every few milliseconds."""
         table = b""
         descriptor = os.open(self._path, os.O_RDONLY)
         try:
@@ -62,7 +62,7 @@ class ReceiveQueue:
 
 
 def _hex(endpoint: Endpoint) -> str:
-    """An endpoint as the kernel prints it: 32-bit words of the address as host integers."""
+    """Format an endpoint as in /proc/net/udp, where the address is printed as 32-bit host integers."""
     packed = endpoint.address.packed
     words = (packed[at : at + 4] for at in range(0, len(packed), 4))
     return "".join(f"{int.from_bytes(word, sys.byteorder):08X}" for word in words) + f":{endpoint.port:04X}"

@@ -1,4 +1,4 @@
-"""What VICI tells of IKE_SAs, CHILD_SAs and connections, as far as gossipsa wants to know. No IO.
+"""Parses the fields that gossipsa needs from VICI's IKE_SAs, CHILD_SAs and connections. No IO.
 
 Source: strongSwan, src/libcharon/plugins/vici/vici_query.c (list_ike, list_child, ike_update, list_conns).
 """
@@ -16,17 +16,17 @@ from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
 PASSIVE = "PASSIVE"
 ESTABLISHED = "ESTABLISHED"
 UNNAMED = "(unnamed)"
-"""Stands for the connection of an IKE_SA that has none yet."""
+"""The connection name under which charon lists an IKE_SA that has no connection yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedChildSa:
     name: str
     unique_id: str
-    """Charon's number of it, as its commands want it."""
+    """The ID by which VICI commands refer to this CHILD_SA."""
     inbound_spi: int
     is_per_cpu: bool = False
-    """One of several, one a processor (RFC 9611)."""
+    """True for a per-CPU SA (RFC 9611)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,14 +41,14 @@ class ListedIkeSa:
     local: Endpoint | None
     remote: Endpoint | None
     children: tuple[ListedChildSa, ...]
-    """Those that are installed."""
+    """The installed CHILD_SAs."""
     has_interface_id: bool = False
-    """Its connection has an if_id of its own, which CHILD_SAs get unless their child has one."""
+    """True if the connection sets an if_id, which its CHILD_SAs inherit unless they set their own."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AddressRange:
-    """Of a traffic selector in a configuration."""
+    """The address range of a configured traffic selector."""
 
     first: IpAddress
     last: IpAddress
@@ -61,7 +61,7 @@ class ListedChild:
     mode: str = ""
     """Such as TUNNEL or TRANSPORT."""
     has_label: bool = False
-    """A security label (RFC 5570 or SELinux)."""
+    """True if the child has a security label (RFC 5570 or SELinux)."""
     local: tuple[AddressRange | None, ...] = ()
     remote: tuple[AddressRange | None, ...] = ()
     """Addresses of the traffic selectors; None where they follow the addresses of the IKE_SA ("dynamic")."""
@@ -74,7 +74,7 @@ class ListedConnection:
     ike_version: str = ""
     """IKEv1, IKEv2, or IKEv1/2 for both."""
     local_addresses: tuple[IpAddress, ...] = ()
-    """Those that are given as such: neither names, networks, nor %any."""
+    """The literal addresses in `local_addrs`, without DNS names, networks and %any."""
     children: Mapping[str, ListedChild] = field(default_factory=dict)
 
 
@@ -106,7 +106,7 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
 
 
 def endpoint(section: ViciMessage, end: str) -> Endpoint | None:
-    """Return the endpoint that a section gives as `end`-host and `end`-port, None if it has no such."""
+    """Parse the keys `<end>-host` and `<end>-port` of a section. Returns None if missing or invalid."""
     port = text(section, f"{end}-port")
     try:
         return Endpoint(address=ip_address(text(section, f"{end}-host")), port=int(port))

@@ -1,7 +1,7 @@
-"""Charon's HA messages as neutral IKE_SAs and CHILD_SAs. `import_plan` is the way back.
+"""Translates HA messages into the backend-neutral `IkeSa` and `ChildSa`. `import_plan` does the reverse.
 
-Message IDs need no translation: IKE_MID_INITIATOR and IKE_MID_RESPONDER carry the number of the request just
-sent or received, plus one, which is what `IkeSa` holds: the next to send, the next expected.
+Message IDs need no translation. IKE_MID_INITIATOR and IKE_MID_RESPONDER carry the ID of the next request to
+send or to expect, and so does `IkeSa`.
 """
 
 from __future__ import annotations
@@ -28,21 +28,21 @@ from gossipsa.strongswan.ha_attributes import PRIVATE_SET_BIT, Attribute, WireFo
 from gossipsa.strongswan.ha_codec import HaMessage, HaTrafficSelector, IkeId
 
 UNKNOWN_ENDPOINT = Endpoint(address=IPv4Address(0), port=0)
-"""Own address of an IKE_SA before its IKE_UPDATE."""
+"""Placeholder for an IKE_SA's local endpoint until its IKE_UPDATE arrives."""
 
 _NAME_SHOWN = 64
 _PRIVATE_SHIFT = 32
-# Of charon's ipsec_mode_t, since 6.0.2.
+# MODE_IPTFS in charon's ipsec_mode_t, since 6.0.2.
 _MODE_IPTFS = 6
 _T = TypeVar("_T")
 
 
 class UnusableMessageError(PeerError):
-    """A well-formed HA message that lacks what its type needs, or describes what gossipsa cannot carry."""
+    """A well-formed HA message lacks a required attribute, or describes an SA that cannot fail over."""
 
 
 class UncarriedChildError(UnusableMessageError):
-    """A CHILD_SA that this charon has and no other can be given."""
+    """A CHILD_SA cannot be imported into another charon."""
 
     def __init__(self, message: HaMessage, reason: str) -> None:
         name = _required(message.value(Attribute.CONFIG_NAME, str), Attribute.CONFIG_NAME)
@@ -52,7 +52,7 @@ class UncarriedChildError(UnusableMessageError):
 
 
 def uncarried_child(name: str, inbound_spi: int, reason: str) -> Uncarried:
-    """Say why a CHILD_SA cannot be told to another charon."""
+    """Describe a CHILD_SA that cannot fail over, with the reason."""
     return Uncarried(inbound_spi=inbound_spi, what=f"CHILD_SA {name[:_NAME_SHOWN]!r} {reason}")
 
 
@@ -87,13 +87,13 @@ def ike_sa_added(message: HaMessage) -> IkeSa:
 
 
 def ike_sa_rekeyed_in_place(sa: IkeSa, message: HaMessage) -> IkeSa:
-    """Return an IKE_SA after a key exchange in IKE_INTERMEDIATE: an IKE_ADD without transforms tells of it.
+    """Apply a key exchange in IKE_INTERMEDIATE, which charon reports as an IKE_ADD without transforms.
 
-    RFC 9370 section 2.2.2: its new keys hang on the SK_d so far, as after a rekey.
+    As after a rekey, the new keys derive from the previous SK_d (RFC 9370 section 2.2.2).
 
     Raises:
         UnusableMessageError: an attribute is missing.
-        UnsupportedTransformError: gossipsa cannot compute with the transforms of the IKE_SA.
+        UnsupportedTransformError: gossipsa does not support the IKE_SA's transforms.
     """
     return msgspec.structs.replace(
         sa,
@@ -106,10 +106,10 @@ def ike_sa_rekeyed_in_place(sa: IkeSa, message: HaMessage) -> IkeSa:
 
 
 def ike_sa_updated(sa: IkeSa, message: HaMessage) -> IkeSa:
-    """Return an IKE_SA with what an IKE_UPDATE tells of it; one that names a connection establishes it.
+    """Apply an IKE_UPDATE to an IKE_SA. An update that names a connection establishes the IKE_SA.
 
-    Addresses are taken only until it is established: charon sends no IKE_UPDATE when a client moves, and
-    repeats the first one, with the addresses of that time, when it is asked to resynchronise.
+    Addresses are ignored once the IKE_SA is established. charon sends no IKE_UPDATE when a client moves, and
+    in a resync it repeats the first one, with the original addresses.
     """
     connection = message.value(Attribute.CONFIG_NAME, str)
     local = message.value(Attribute.LOCAL_ADDR, Endpoint)
@@ -138,7 +138,7 @@ def child_sa_added(message: HaMessage) -> ChildSa:
     """Return the CHILD_SA of a CHILD_ADD.
 
     Raises:
-        UncarriedChildError: it is of a kind that cannot be told to another charon.
+        UncarriedChildError: the CHILD_SA uses AH or an unsupported mode.
         UnusableMessageError: an attribute is missing.
     """
     mode = _required(message.number(Attribute.IPSEC_MODE), Attribute.IPSEC_MODE)
@@ -179,15 +179,15 @@ def spis_of(message: HaMessage) -> IkeSpis | None:
 
 
 def rekeyed_spis_of(message: HaMessage) -> IkeSpis | None:
-    """Return the SPIs of the IKE_SA that the one of an IKE_ADD replaces."""
+    """Return the SPIs of the IKE_SA that an IKE_ADD replaces, or None if it is not a rekey."""
     ike_id = message.value(Attribute.IKE_REKEY_ID, IkeId)
     return None if ike_id is None else ike_id.spis
 
 
 def split_bits(bits: int, wire_format: WireFormat) -> tuple[int, ...]:
-    """Return a bit set of an `IkeSa` as the words that a wire format sends it in.
+    """Split an `IkeSa`'s conditions or extensions into the 32-bit words of a wire format.
 
-    Newer ones have a second word, for private bits; `IkeSa` keeps those above the first 32.
+    Newer formats send private bits in a second word. `IkeSa` stores them above the first 32 bits.
     """
     word = bits & (1 << _PRIVATE_SHIFT) - 1
     if not wire_format.has_private_bits:
@@ -207,7 +207,7 @@ def _joined_bits(words: Iterable[int]) -> int:
 
 
 def _key_exchanges(message: HaMessage) -> tuple[int, ...]:
-    """Methods of additional key exchanges: 16 bits each, by number of the exchange."""
+    """Return the methods of the additional key exchanges, which are packed in order as 16-bit numbers."""
     packed = message.value(Attribute.ALG_ADD_KES, Secret) or b""
     methods = [int.from_bytes(packed[at : at + 2], "big") for at in range(0, len(packed), 2)]
     if len(methods) > ADDITIONAL_KEY_EXCHANGES_MAX:

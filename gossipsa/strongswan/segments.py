@@ -1,7 +1,7 @@
-"""Segments of charon's HA plugin: which one an IKE_SA is in follows from the client's address alone.
+"""Computes an IKE_SA's HA segment, which depends only on the client's address.
 
-Source: strongSwan, src/libcharon/plugins/ha/ha_kernel.c; the hash is the kernel's jhash of two words, as
-Linux 4.1 and later have it (include/linux/jhash.h).
+Source: strongSwan, src/libcharon/plugins/ha/ha_kernel.c. The hash is the kernel's two-word jhash, in the
+version of Linux 4.1 and later (include/linux/jhash.h).
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ from typing import Final
 from gossipsa.identifiers import IpAddress
 
 SEGMENTS_MAX: Final = 16
-"""Charon caps charon.plugins.ha.segment_count here."""
+"""charon's upper limit for charon.plugins.ha.segment_count."""
 
 _MASK: Final = 0xFFFFFFFF
 _JHASH_INIT: Final = 0xDEADBEEF
 _ONE_WORD: Final = 1 << 2
-# TEST-NET-1 (RFC 5737): no client ever has these.
+# TEST-NET-1 (RFC 5737), which no real client uses.
 _BORROWED_FROM: Final = IPv4Address("192.0.2.0")
 
 
 @lru_cache(maxsize=65_536)
 def segment_of(address: IpAddress, *, segment_count: int) -> int:
-    """Return the segment, from 1 on, of the IKE_SA of a client at an address."""
+    """Return the segment of a client's address. Segments are numbered from 1."""
     # Charon hashes every IPv6 address as 0.
     word = int(address) if address.version == 4 else 0
     return (_jhash(word) * segment_count >> 32) + 1
@@ -32,7 +32,7 @@ def segment_of(address: IpAddress, *, segment_count: int) -> int:
 
 @lru_cache(maxsize=SEGMENTS_MAX * SEGMENTS_MAX)
 def borrowed_address(segment: int, *, segment_count: int) -> IPv4Address:
-    """Return an address that is in a segment and belongs to nobody."""
+    """Return an unused address that hashes to the given segment."""
     for offset in range(256):
         address = _BORROWED_FROM + offset
         if segment_of(address, segment_count=segment_count) == segment:

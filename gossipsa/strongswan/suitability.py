@@ -1,6 +1,6 @@
-"""Whether a client would go on in a charon as it is configured, and why not. No IO.
+"""Checks whether charon, as it is configured, could serve a client. No IO.
 
-Charon itself takes nearly everything that it is told, and only logs what it could not do with it.
+charon itself accepts nearly any import, and only logs what it could not install.
 """
 
 from __future__ import annotations
@@ -24,21 +24,21 @@ from gossipsa.strongswan.sa_listing import AddressRange, Connections, ListedChil
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CharonMeans:
-    """What a charon has to serve clients with."""
+    """The capabilities of a charon, which decide which clients it can serve."""
 
     connections: Connections
     algorithms: frozenset[str] = frozenset()
-    """Names of those that its plugins have, as VICI tells them; none if it does not tell."""
+    """The algorithms of charon's plugins, as VICI names them; empty if unknown."""
     formats: tuple[WireFormat, ...]
-    """Of HA messages. It speaks one of them."""
+    """The HA formats that charon may use."""
     message_bytes_max: int
-    """Of the HA messages that it reads."""
+    """The size of the longest HA message that charon accepts."""
     plugins: frozenset[str] = frozenset()
     """Names of its loaded plugins; empty if unknown."""
 
 
 def plugin_obstacle(plugins: Collection[str]) -> str:
-    """Why a charon with these plugins can neither give nor take clients; empty if it can, or is unknown."""
+    """Return why a charon with these plugins cannot take part in failover; "" if it can, or if unknown."""
     if "kernel-libipsec" in plugins:
         return Obstacle.LIBIPSEC.because(
             "charon processes ESP in user space, and gossipsa needs the SAs in the kernel; "
@@ -53,14 +53,10 @@ def plugin_obstacle(plugins: Collection[str]) -> str:
 
 
 def check_client(state: ClientState, means: CharonMeans) -> None:
-    """Make sure that a charon could take a client.
-
-    Args:
-        state: with this gateway's own address in `local`.
-        means: of that charon.
+    """Check that a charon could serve a client. `state` must have this gateway's address in `local`.
 
     Raises:
-        CharonRefusedError: with an `Obstacle`, and what to do about it.
+        CharonRefusedError: it could not. The text names the `Obstacle` and the remedy.
     """
     if reason := plugin_obstacle(means.plugins):
         raise CharonRefusedError(reason)
@@ -81,7 +77,7 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
 
 
 def _has_key_exchanges(state: ClientState, formats: Sequence[WireFormat]) -> bool:
-    """True if a charon knows the additional key exchanges that a client uses, or it uses none."""
+    """True if charon supports additional key exchanges, or the client uses none."""
     return all(Attribute.ALG_ADD_KES in each.numbers for each in formats) or not (
         any(sa.additional_key_exchanges for sa in state.ike_sas)
         or any(child.additional_key_exchanges for child in state.children)
@@ -98,7 +94,7 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
         )
     elif connection.ike_version == "IKEv1" or sa.ike_version != 2:
         _refuse(Obstacle.OTHER, f"connection {sa.connection!r} uses IKEv1; only IKEv2 clients can fail over")
-    # A gateway of 2b13500 does not tell of the first, but of the second.
+    # Release 2b13500 does not send `is_sk_d_known`, so check the PPK condition too.
     if not sa.is_sk_d_known or (sa.conditions & CONDITION_PPK and sa.old_sk_d is None):
         _refuse(
             Obstacle.PPK,
@@ -126,7 +122,7 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
 
 
 def _algorithms(sa: IkeSa) -> set[str]:
-    """Charon's names of what an IKE_SA uses (its encryption_algorithm_names and the like)."""
+    """Return charon's names for an IKE_SA's algorithms (encryption_algorithm_names etc. in its source)."""
     names = {EncryptionTransform(sa.encryption).name, f"PRF_{PrfTransform(sa.prf).name}"}
     if sa.integrity:
         names.add(f"HMAC_{IntegrityTransform(sa.integrity).name}")
@@ -158,7 +154,7 @@ def _check_child(child: ChildSa, sa: IkeSa, connections: Connections) -> None:
 
 
 def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: str) -> None:
-    """At the next rekey charon narrows the selectors to its own, and refuses if nothing is left."""
+    """Check the traffic selectors: a rekey narrows them to the configured ones, and fails if none remain."""
     own = AddressRange(first=sa.local.address, last=sa.local.address)
     if child.mode is IpsecMode.TRANSPORT:
         if not _overlap(child.local_selectors, [own]):
@@ -189,7 +185,7 @@ def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: 
 
 
 def _overlap(selectors: Sequence[TrafficSelector], ranges: Sequence[AddressRange | None]) -> bool:
-    """True also if one of them is not known, or depends on the client."""
+    """True if a selector overlaps a range, or if either list is empty or a range is dynamic."""
     if not selectors or not ranges or None in ranges:
         return True
     return any(

@@ -1,4 +1,4 @@
-"""Charon's VICI socket. Commands have no ids there, so that only one runs at a time on a connection."""
+"""A client for charon's VICI socket. Requests have no IDs, so a connection runs one command at a time."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ _ANOTHER_USER = (
 
 
 class ViciConnection:
-    """One connection, either for commands or for events.
+    """A VICI connection, used either for commands or for events.
 
-    Whatever interrupts a command closes the connection: its answer would be taken for the next one's.
+    An interrupted command closes the connection, because its response would be mistaken for the next one's.
     """
 
     def __init__(self, stream: trio.SocketStream, *, timeout_ns: int) -> None:
@@ -42,11 +42,11 @@ class ViciConnection:
         self._timeout_s = timeout_ns / 1e9
         self._received = bytearray()
         self._registered: set[str] = set()
-        """Events of commands."""
+        """The events that `stream` has registered for."""
         self._lock = trio.Lock()
         self._closed = False
-        self._patience = trio.CancelScope()
-        """Of the command that runs. It begins anew with each event: a list is as long as clients are many."""
+        self._timeout_scope = trio.CancelScope()
+        """The timeout of the running command. Each event restarts it, since a listing can be very long."""
 
     @classmethod
     async def connect(cls, path: Path, *, timeout_ns: int) -> ViciConnection:
@@ -73,11 +73,11 @@ class ViciConnection:
         self._stream.socket.close()
 
     async def request(self, command: str, arguments: ViciArguments | None = None) -> ViciMessage:
-        """Run a command and return its answer.
+        """Run a command and return its response.
 
         Raises:
-            CharonRefusedError: charon does not know the command, or says that it failed.
-            CharonUnavailableError: the connection ended, or made no sense, or nothing came in time.
+            CharonRefusedError: charon does not know the command, or reports a failure.
+            CharonUnavailableError: the connection ended, or the response was malformed or timed out.
         """
         async with self._lock:
             return await self._complete(self._request(command, arguments or {}, None))
@@ -85,10 +85,10 @@ class ViciConnection:
     async def stream(
         self, command: str, event: str, arguments: ViciArguments, on_event: Callable[[bytes], None]
     ) -> ViciMessage:
-        """Run a command that tells by events; return its answer. Raises as `request` does.
+        """Run a command that streams its results as events, and return its response. Raises like `request`.
 
         Args:
-            on_event: takes each message as it came; `message_of` decodes it.
+            on_event: called with each event's encoded message, which `message_of` decodes.
         """
 
         async def run() -> ViciMessage:
@@ -96,7 +96,7 @@ class ViciConnection:
                 refused = await self._register(event)
                 if refused:
                     return refused
-                # It stays: charon tells such events only to whoever gave the command.
+                # No need to unregister: charon sends these events only to the command's caller.
                 self._registered.add(event)
             return await self._request(command, arguments, on_event)
 
@@ -104,7 +104,7 @@ class ViciConnection:
             return await self._complete(run())
 
     async def register(self, events: Iterable[str]) -> None:
-        """Ask for events. Raises as `request` does."""
+        """Subscribe to events. Raises like `request`."""
         async with self._lock:
             for event in events:
                 await self._complete(self._register(event))
@@ -113,7 +113,7 @@ class ViciConnection:
         """Wait for an event and return its name and message.
 
         Raises:
-            CharonUnavailableError: the connection ended, or made no sense.
+            CharonUnavailableError: the connection ended, or a packet was malformed.
         """
         while (packet := await self._receive()).type is not PacketType.EVENT:
             pass
@@ -122,7 +122,7 @@ class ViciConnection:
     async def _complete(self, exchange: Coroutine[Any, Any, ViciMessage]) -> ViciMessage:
         complete = False
         try:
-            with trio.fail_after(self._timeout_s) as self._patience:
+            with trio.fail_after(self._timeout_s) as self._timeout_scope:
                 answer = await exchange
             complete = True
         except trio.TooSlowError:
@@ -144,7 +144,7 @@ class ViciConnection:
             match packet.type:
                 case PacketType.EVENT:
                     if on_event is not None:
-                        self._patience.deadline = trio.current_time() + self._timeout_s
+                        self._timeout_scope.deadline = trio.current_time() + self._timeout_s
                         on_event(packet.body)
                 case PacketType.CMD_RESPONSE:
                     return message_of(packet.body)
@@ -154,7 +154,7 @@ class ViciConnection:
                     raise CharonUnavailableError(f"VICI answered {command} with {packet.type.name}")
 
     async def _register(self, event: str) -> ViciMessage:
-        """Return an empty answer, or one that tells why not."""
+        """Subscribe to an event. Returns an empty message on success, otherwise an error response."""
         await self._send(ViciPacket(type=PacketType.EVENT_REGISTER, name=event))
         while (packet := await self._receive()).type is PacketType.EVENT:
             pass
@@ -194,7 +194,7 @@ class ViciConnection:
 
 
 class ViciCommands:
-    """Commands to charon, over a connection that is made anew where it was closed."""
+    """Runs VICI commands, and reconnects if the connection has been closed."""
 
     def __init__(self, path: Path, *, timeout_ns: int) -> None:
         self._path = path
@@ -225,7 +225,7 @@ class ViciCommands:
 
 
 def message_of(body: bytes) -> ViciMessage:
-    """Decode a message of charon. Raises CharonUnavailableError if it makes no sense."""
+    """Decode a VICI message. Raises CharonUnavailableError if it is malformed."""
     try:
         return decode_message(body)
     except ViciDecodeError as error:

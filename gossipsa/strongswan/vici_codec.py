@@ -1,4 +1,4 @@
-"""VICI: the packets and messages of charon's control socket. No IO.
+"""Codec for the packets and messages of VICI, charon's control protocol. No IO.
 
 Source: strongSwan, src/libcharon/plugins/vici/README.md. A packet is ``u32 length, u8 type, [u8 length,
 name], message``; a message is a tree of sections, key-value pairs and lists. Values are text here: charon
@@ -19,16 +19,16 @@ ViciMessage = dict[str, Union[str, list[str], "ViciMessage"]]
 ViciArguments = Mapping[str, Union[str, Sequence[str], "ViciArguments"]]
 
 PACKET_BYTES_MAX: Final = 512 * 1024
-"""Length of a packet without its length field: charon sends and takes no more."""
+"""charon's limit on the size of a packet, excluding the length field."""
 DEPTH_MAX: Final = 16
-"""Of nested sections. Charon's deepest message has five."""
+"""The maximum nesting of sections. charon's deepest message has five levels."""
 
 LENGTH_FIELD: Final = struct.Struct("!I")
 _VALUE_LENGTH: Final = struct.Struct("!H")
 
 
 class ViciDecodeError(PeerError):
-    """Bytes that are no VICI packet."""
+    """The bytes are not a valid VICI packet or message."""
 
 
 class ViciEncodeError(CallerError):
@@ -71,13 +71,12 @@ _WITH_VALUE: Final = (_Element.KEY_VALUE, _Element.LIST_ITEM)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ViciPacket:
-    """One packet. Its message stays encoded: of thousands of events few are looked into."""
+    """A VICI packet. Its message is decoded on demand, because most events are never inspected."""
 
     type: PacketType
     name: str = ""
-    """Of the command or the event; empty for types that have none."""
+    """The name of the command or event; empty for packet types without one."""
     body: bytes = b""
-    """The encoded message."""
 
     def message(self) -> ViciMessage:
         """Decode the message. Raises ViciDecodeError."""
@@ -178,7 +177,7 @@ def decode_message(data: bytes) -> ViciMessage:
 
 
 def text(section: ViciMessage, name: str) -> str:
-    """Return the value of a key, or an empty string if there is none or it is no value."""
+    """Return the value of a key, or "" if the name is missing or refers to a list or section."""
     value = section.get(name, "")
     return value if isinstance(value, str) else ""
 
