@@ -1,7 +1,7 @@
-"""Hears clients of service addresses by whatever they send: ESP, in UDP or not, and NAT keepalives.
+"""Detects that clients send to a service address: plain ESP, ESP in UDP, or NAT keepalives.
 
-Raw sockets see copies of what comes to the host. There are some only while clients are waited for, with a
-filter that lets nothing through but packets from those clients' addresses.
+Raw sockets receive copies of incoming packets. They are open only while the core waits for clients, and a
+filter passes only packets from those clients' addresses.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ logger = logging.getLogger(__name__)
 
 _IKE_PORTS = (500, 4500)
 _SOURCES_MAX = 1_000
-"""A filter has room for twice as many. Those beyond are waited for when others have come."""
+"""Addresses per filter, half of what would fit. Further clients are watched once others have been heard."""
 _AT_ONCE_MAX = 64
 _PAUSE_S = 0.02
-"""Busy clients are heard once: nothing is lost if their packets overrun the socket."""
+"""Pause between reads. One packet per client is enough, so it does not matter if the socket overflows."""
 _READ_BYTES = 128
 _IPV6_PKTINFO = 50
 _PORTS = struct.Struct("!HH")
@@ -38,24 +38,24 @@ _JUMP_EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
 _RETURN = 0x06  # BPF_RET | BPF_K
 _NETWORK_HEADER = 0x100000000 - 0x100000  # SKF_NET_OFF
 _SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
-"""Of the address, or of its last four bytes."""
+"""Offset in the IP header of the source address, or for IPv6 of its last four bytes."""
 
 
 class ClientPackets:
-    """Implements `ListenForClients`.
+    """Carries out the effect `ListenForClients`.
 
     Args:
-        tell: takes inputs for the core; may wait.
+        tell: passes an input to the core; may block.
     """
 
     def __init__(self, tell: Callable[[Input], Awaitable[None]]) -> None:
         self._tell = tell
         self._awaited: dict[IpAddress, tuple[IpAddress, ...]] = {}
         self._changed = trio.Event()
-        self._is_deaf = False
+        self._has_warned = False
 
     def listen(self, effect: ListenForClients) -> None:
-        """Never waits."""
+        """Replace the set of clients to watch for at one service address."""
         if effect.sources:
             self._awaited[effect.address] = effect.sources
         else:
@@ -63,7 +63,7 @@ class ClientPackets:
         self._changed.set()
 
     async def run(self) -> None:
-        """Listen for whoever is awaited, until cancelled."""
+        """Listen for the awaited clients until cancelled."""
         while True:
             changed = self._changed = trio.Event()
             async with trio.open_nursery() as nursery:
@@ -84,14 +84,14 @@ class ClientPackets:
         try:
             raw = open_raw_socket(family, protocol, source_filter(family, sources))
         except KernelError as error:
-            # The address works all the same: its clients are called once they send an IKE message.
-            if not self._is_deaf:
+            # Not fatal: the address's clients are still contacted once they send an IKE message.
+            if not self._has_warned:
                 logger.warning(
                     "cannot watch for ESP packets and NAT keepalives, so clients of service addresses are "
                     "detected only by their IKE messages: %s",
                     error,
                 )
-            self._is_deaf = True
+            self._has_warned = True
             return
         if raw is None:
             return
@@ -114,7 +114,7 @@ class ClientPackets:
 
 
 def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction]:
-    """Return the filter: packets from these addresses, as far as four bytes tell."""
+    """Build a BPF filter that accepts packets from these addresses, comparing their last four bytes."""
     program = [Instruction(_LOAD_WORD, 0, 0, _NETWORK_HEADER + _SOURCE_AT[socket.AddressFamily(family)])]
     words = dict.fromkeys(int.from_bytes(source.packed[-4:], "big") for source in sources)
     for word in list(words)[:_SOURCES_MAX]:
@@ -125,9 +125,9 @@ def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction
 def decode_client_packet(
     family: int, protocol: int, packet: bytes, ancillary: list[tuple[int, int, bytes]], sender: Any
 ) -> tuple[ClientHeard, ...]:
-    """Whom a packet is from, and where it went; nothing for one that is no packet.
+    """Return a packet's source and destination as `ClientHeard` inputs; none if it is malformed.
 
-    ESP without UDP goes between the addresses of an IKE_SA, whichever of its ports that uses.
+    Plain ESP has no ports, so it yields one input for each port that its IKE_SA may use.
     """
     if family == socket.AF_INET:
         if len(packet) < 20:

@@ -1,8 +1,8 @@
-"""Service addresses that an operator's program moves, as by the API of a cloud.
+"""Moves service addresses with an operator's program, for example one that calls a cloud API.
 
-It is run as `COMMAND... take ADDRESS EPOCH` and `COMMAND... leave ADDRESS`, without a shell, and says by its
-exit status whether that is done. What it writes to standard error is the reason if it is not. The address is
-on an interface of the host as long as the host holds it: the program need not see to that.
+The program is run without a shell, as `COMMAND... take ADDRESS EPOCH` or `COMMAND... leave ADDRESS`. Exit
+status 0 means success. Otherwise its standard error is reported as the reason. gossipsa itself adds the
+address to an interface and removes it.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ _READ_BYTES = 4096
 
 
 class CommandFailedError(GossipsaError):
-    """The operator's program could not do what it was asked for. The text is the last it said."""
+    """The operator's program failed. The text includes the end of its standard error."""
 
 
 class Command:
-    """Implements `AddressMeans`.
+    """The `AddressMeans` for `by = "command"`.
 
     Args:
-        command: program and first arguments.
-        timeout_s: for one run; whoever takes longer is killed.
-        attempts: how often it is run at most.
+        command: the program and its first arguments.
+        timeout_s: the time after which a run is killed.
+        attempts: the maximum number of runs for one operation.
     """
 
     announced_after_s: tuple[float, ...] = ()
@@ -64,13 +64,13 @@ class Command:
         await self._host.remove(address)
 
     async def announce(self, address: IpAddress) -> None:
-        """The program does it."""
+        """Do nothing: announcing the address is the program's job."""
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         return await self._host.among(candidates)
 
     async def _run(self, *arguments: str) -> None:
-        """Until it succeeds, or was tried often enough."""
+        """Run the program, retrying with backoff. Raises CommandFailedError after the last attempt."""
         pause_s = _FIRST_PAUSE_S
         for attempt in range(1, self._attempts + 1):
             reason = await self._run_once(arguments)
@@ -82,7 +82,7 @@ class Command:
             pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
 
     async def _run_once(self, arguments: tuple[str, ...]) -> str | None:
-        """Why it failed; None if it did not."""
+        """Run the program once. Returns the reason for a failure, or None on success."""
         try:
             process = await trio.lowlevel.open_process(
                 [*self._command, *arguments],
@@ -100,7 +100,7 @@ class Command:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(_read, process.stderr, said)
                     await process.wait()
-                    # What it left running may hold its standard error open.
+                    # A background child of the program may keep standard error open.
                     nursery.cancel_scope.deadline = trio.current_time() + 0.1
         finally:
             _kill_all(process)
@@ -122,7 +122,7 @@ async def _read(stream: trio.abc.ReceiveStream, said: bytearray) -> None:
 
 
 def _kill_all(process: trio.Process) -> None:
-    """It and whatever it started."""
+    """Kill the program's whole process group."""
     try:
         os.killpg(process.pid, 9)
     except ProcessLookupError:

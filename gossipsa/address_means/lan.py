@@ -1,4 +1,4 @@
-"""Service addresses of gateways on one LAN: the interface gets them, and the neighbours are told."""
+"""Service addresses on a shared LAN: adds them to an interface, and announces them by ARP or NDP."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from gossipsa.identifiers import Epoch, IpAddress
 
 
 class Lan:
-    """Implements `AddressMeans`.
+    """The `AddressMeans` for `by = "lan"`.
 
     Args:
-        interface: by name; empty for the one in whose network an address lies.
+        interface: the interface's name; empty to use the one whose network contains the address.
     """
 
     announced_after_s: tuple[float, ...] = (0.1, 0.3, 1.0, 3.0, 10.0)
-    """Frames are lost, and caches may be refreshed from the host that held an address before."""
+    """Announcements can be lost, and the previous host may still refresh the neighbours' caches."""
 
     def __init__(self, host: HostAddresses, *, interface: str) -> None:
         self._host = host

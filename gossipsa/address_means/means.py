@@ -1,4 +1,4 @@
-"""What holds service addresses on this host."""
+"""The interface of the service address backends, and the function that selects one."""
 
 from __future__ import annotations
 
@@ -15,29 +15,29 @@ from gossipsa.identifiers import Epoch, IpAddress
 
 
 class AddressMeans(Protocol):
-    """One way in which addresses come to a host."""
+    """A method of putting service addresses on this host and attracting their traffic."""
 
     announced_after_s: tuple[float, ...]
-    """When the network is told again, in seconds after an address was taken."""
+    """When to repeat the announcement, in seconds after an address was taken."""
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
-        """Hold it, if it is not held yet, and tell the network. Raises GossipsaError."""
+        """Add the address unless the host already has it, and announce it. Raises GossipsaError."""
 
     async def leave(self, address: IpAddress) -> None:
-        """Give it up, if it is there. Raises GossipsaError."""
+        """Remove the address if the host has it. Raises GossipsaError."""
 
     async def announce(self, address: IpAddress) -> None:
-        """Tell the network once more. Raises GossipsaError."""
+        """Repeat the announcement of an address. Raises GossipsaError."""
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
-        """Those of these addresses that the host has already. Raises GossipsaError."""
+        """Return the candidates that the host already has. Raises GossipsaError."""
 
 
 def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, table: int) -> AddressMeans:
-    """The one that the configuration asks for.
+    """Create the backend that the settings select.
 
     Args:
-        protocol, table: of routes that gossipsa makes.
+        protocol, table: the routing protocol number and routing table for gossipsa's routes.
     """
     match settings.by:
         case "route":

@@ -1,8 +1,8 @@
-"""Telling the neighbours on a link that an address is here since now.
+"""Announces on a LAN that an address has moved to this host, so that neighbours update their caches.
 
-Their caches have the hardware address of the host that held it before. With IPv4 a gratuitous ARP changes
-them, as request and as reply, since some systems go by the one and some by the other (RFC 5227 section 3);
-with IPv6 an unsolicited neighbour advertisement that overrides (RFC 4861 section 7.2.6).
+IPv4 uses gratuitous ARP, both as request and as reply, because systems differ in which one they accept (RFC
+5227 section 3). IPv6 uses an unsolicited neighbour advertisement with the Override flag (RFC 4861 section
+7.2.6).
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ _OVERRIDE = 0x20000000
 _TARGET_LINK_LAYER_ADDRESS = 2
 _ALL_NODES = "ff02::1"
 _HOPS = 255
-"""Any other is ignored: it would come from beyond the link."""
+"""Receivers ignore an advertisement with any other hop limit, because it may come from another link."""
 
 
 def arp_announcements(address: IpAddress, hardware: bytes) -> tuple[bytes, bytes]:
-    """Frames for everybody on the link: request and reply, about ourselves."""
+    """Build the broadcast frames of a gratuitous ARP request and reply."""
     frames = []
     for operation, target in ((_REQUEST, bytes(6)), (_REPLY, hardware)):
         packet = _ARP.pack(
@@ -40,7 +40,7 @@ def arp_announcements(address: IpAddress, hardware: bytes) -> tuple[bytes, bytes
 
 
 def advertisement(address: IpAddress, hardware: bytes) -> bytes:
-    """The ICMPv6 message; the kernel computes its checksum."""
+    """Build an unsolicited neighbour advertisement. The kernel fills in the ICMPv6 checksum."""
     return _ADVERTISEMENT.pack(
         _NEIGHBOUR_ADVERTISEMENT,
         0,
@@ -54,10 +54,10 @@ def advertisement(address: IpAddress, hardware: bytes) -> bytes:
 
 
 def announce(address: IpAddress, interface: int) -> None:
-    """Tell all neighbours at once, once. Nothing on links without hardware addresses.
+    """Send one announcement to all neighbours. Does nothing on a link without hardware addresses.
 
     Raises:
-        KernelError: it cannot be sent.
+        KernelError: sending failed.
     """
     try:
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0) as link:

@@ -1,8 +1,8 @@
-"""Service addresses of gateways anywhere: a routing daemon announces the one that holds an address.
+"""Service addresses that a routing daemon announces, for gateways that share no LAN.
 
-The address is on a dummy device, and a route of our protocol number leads there. Its metric falls with each
-change of hands. So the routing daemon can say which of two announcements is the newer one: that of a gateway
-that died lingers until its neighbours' hold timers end.
+The address goes on a dummy device, with a route of gossipsa's protocol number. The route's metric decreases
+each time the address moves, so that routers can prefer the newer announcement. A dead gateway's announcement
+remains until its neighbours' hold timers expire.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ DEVICE = "gossipsa"
 
 
 class Route:
-    """Implements `AddressMeans`.
+    """The `AddressMeans` for `by = "route"`.
 
     Args:
-        interface: by name; empty for a device of our own.
-        protocol, table: of the routes.
+        interface: the interface's name; empty to create a dummy device.
+        protocol, table: the routing protocol number and routing table of the routes.
     """
 
     announced_after_s: tuple[float, ...] = ()
@@ -40,12 +40,12 @@ class Route:
             await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
 
     async def leave(self, address: IpAddress) -> None:
-        # The route first: what still comes is answered as long as anything does.
+        # Withdraw the route first, so that packets still arriving meanwhile are answered.
         await self._host.unroute(address, protocol=self._protocol, table=self._table)
         await self._host.remove(address)
 
     async def announce(self, address: IpAddress) -> None:
-        """The routing daemon does it."""
+        """Do nothing: the routing daemon announces the route."""
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         return await self._host.among(candidates)

@@ -1,4 +1,4 @@
-"""Attaches the guard's programs to the root cgroup, and tells whether they are still attached.
+"""Attaches the guard's programs to the root cgroup, and checks whether they are still attached.
 
 No process holds the programs, so they stay until they are detached or the host reboots. In a container the
 root cgroup is the container's own.

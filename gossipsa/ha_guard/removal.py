@@ -22,7 +22,7 @@ _DAEMONS = ("charon", "charon-systemd")
 
 
 def disable_charon_settings() -> Path | None:
-    """Rename the file that `init` wrote so that charon skips it. Return its new name, if there was one.
+    """Rename the file that `init` wrote so that charon skips it. Returns its new path, or None.
 
     Raises:
         GossipsaError: charon's address pools depend on the link, or another file also points charon to the
@@ -73,7 +73,7 @@ def restore_charon_settings() -> Path | None:
 
 
 def _refuse_pools(daemon: str) -> None:
-    """Pools of the `ha` plugin go away with the link, and new clients would get no virtual IP."""
+    """Raise if charon uses pools of the `ha` plugin: without the link, new clients get no virtual IP."""
     configuration = read_charon_configuration(daemon=daemon)
     pool = next((name for name in configuration.settings if name.startswith(_POOLS)), None)
     if pool is not None and _is_loopback(configuration.settings.get(_REMOTE, "")):

@@ -1,4 +1,4 @@
-"""Who shares a UDP port of this network namespace, and how to prevent it. Source: proc_net(5), socket(7)."""
+"""Lists the sockets bound to a UDP port, and prevents port sharing. Source: proc_net(5), socket(7)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class UdpSocket:
     uid: int
 
     def covers(self, end: Endpoint) -> bool:
-        """Tell whether the socket's binding includes an endpoint."""
+        """True if the socket is bound to this endpoint, directly or by a wildcard address."""
         address = self.local.address
         return self.local.port == end.port and (address.is_unspecified or address == end.address)
 
