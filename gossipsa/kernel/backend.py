@@ -1,6 +1,7 @@
-"""What gossipsa asks of a kernel: one interface, spoken by XFRM (`xfrm/`) and by the in-memory kernel.
+"""The kernel interface, implemented by `xfrm` for Linux and by `memory` for demos and tests.
 
-Batches answer per item, in order: None for done, a KernelError for refused. One refusal never stops a batch.
+Batch methods return one answer per item, in order: None for success, or a KernelError. A failed item never
+stops the rest of its batch.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.ipsec.traffic_selector import Network, TrafficSelector
 
 if TYPE_CHECKING:
-    # For the types of channels alone: the in-memory kernel's core, which a simulation runs, needs no trio.
+    # Needed only for the channel types. The simulator imports this module and must not need trio.
     import trio
 
 UNLIMITED_PACKETS = 2**64 - 1
@@ -24,14 +25,14 @@ UNLIMITED_PACKETS = 2**64 - 1
 
 
 class SaId(msgspec.Struct, frozen=True, order=False, gc=False, cache_hash=True):
-    """What names an ESP SA in a kernel (RFC 4301 section 4.1): SPI and destination."""
+    """Identifies an ESP SA in the kernel by SPI and destination (RFC 4301 section 4.1)."""
 
     spi: int
     destination: IpAddress
 
 
 class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """An ESP SA as the kernel reports it. No keys: a dump that shows them drops them."""
+    """An ESP SA as the kernel reports it, without its keys."""
 
     id: SaId
     source: IpAddress
@@ -39,7 +40,7 @@ class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     esn: bool
     reqid: int
     sent: int
-    """oseq, 64-bit."""
+    """The last sequence number sent (oseq), as 64 bits."""
     received: int
     """Highest authenticated sequence number, 64-bit."""
     window_bitmap: tuple[int, ...]
@@ -47,43 +48,46 @@ class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     packets: int
     """Packets counted against the limit."""
     packet_limit: int
-    """The highest number that the kernel lets out, UNLIMITED_PACKETS if there is no such limit."""
+    """The highest sequence number that the kernel will send, or UNLIMITED_PACKETS."""
 
 
 class SetNumbers(msgspec.Struct, frozen=True, kw_only=True):
-    """Sets sequence numbers of an SA. Fields that are None keep the kernel's value.
+    """Sets an SA's sequence numbers. Fields that are None keep the kernel's value.
 
-    Numbers only go up. A `sent` below the kernel's is refused with EINVAL, and so is a change without `sent`
-    of an SA that has sent packets. `received` and `window_bitmap` add to what the kernel has seen.
+    Numbers never decrease. The kernel backend refuses with EINVAL a `sent` below the current value, and a
+    change without `sent` to an SA that has sent packets. `received` and `window_bitmap` are merged into the
+    current replay window.
     """
 
     id: SaId
     sent: int | None = None
-    """oseq; the packet counter is set to the same number, so that the packet limit is an absolute fence.
+    """The new oseq. The packet counter gets the same value, so the packet limit caps sequence numbers.
 
-    Of an SA that is sending right now, take it well above the number last listed: packets that leave while
-    the change is under way would have their numbers used again.
+    For an SA that is sending, choose a value well above the last one read. Otherwise the numbers of packets
+    sent during the change would be reused.
     """
     received: int | None = None
     window_bitmap: tuple[int, ...] | None = None
-    """As in KernelSa, from a window of the same size. None, or of another size: with `received` set, all
-    numbers up to `received` count as seen."""
+    """The replay bitmap, as in `KernelSa`.
+
+    If it is None or its size differs from the SA's, all numbers up to `received` count as seen.
+    """
 
 
 class SetPacketLimit(msgspec.Struct, frozen=True, kw_only=True):
-    """Fences the sequence numbers of an outbound SA; time limits stay as they are."""
+    """Limits the sequence numbers of an outbound SA. Its time limits are unchanged."""
 
     id: SaId
     soft: int
-    """The kernel tells when this number is reached, or somewhat before."""
+    """The kernel sends an event at this sequence number, or somewhat earlier."""
     hard: int
-    """The highest number that may be sent. After it, or somewhat before, the SA is gone."""
+    """The highest number that may be sent. The kernel deletes the SA after it, or somewhat earlier."""
     keeps_lower: bool = False
-    """Limits of the IKE daemon's own that are lower stay."""
+    """Keep the IKE daemon's own limits where they are lower."""
 
 
 class NewSa(msgspec.Struct, frozen=True, kw_only=True):
-    """An ESP SA to install, for gateways without an IKE daemon that does it."""
+    """An ESP SA that gossipsa installs itself, on a gateway without an IKE daemon."""
 
     id: SaId
     source: IpAddress
@@ -91,7 +95,7 @@ class NewSa(msgspec.Struct, frozen=True, kw_only=True):
     encryption: int
     integrity: int | None
     encryption_key: Secret
-    """With its salt, for AEAD ciphers."""
+    """Includes the salt of an AEAD cipher."""
     integrity_key: Secret
     esn: bool
     sent: int = 0
@@ -100,52 +104,53 @@ class NewSa(msgspec.Struct, frozen=True, kw_only=True):
     encapsulation: tuple[int, int] | None = None
     """UDP source and destination port (RFC 3948), None for plain ESP."""
     destinations: tuple[TrafficSelector, ...] = ()
-    """What an outbound SA carries. Only the in-memory kernel makes policies of it; XFRM leaves policies to
-    whoever configured them."""
+    """An outbound SA's remote selectors. Only the in-memory kernel creates policies from them."""
     reverse: SaId | None = None
-    """SA of the other direction of the same CHILD_SA, by which the in-memory kernel answers."""
+    """The opposite SA of the same CHILD_SA, through which the in-memory kernel echoes packets."""
 
 
 class OutboundBlock(msgspec.Struct, frozen=True):
-    """Drops everything that would be sent from `sources` to `destinations` by tunnel or transport mode.
+    """Drops all outbound traffic from `sources` to `destinations`, in tunnel or transport mode.
 
-    Addresses count, protocols and ports do not. Name the sources where `destinations` are wide: a block
-    towards 0.0.0.0/0 from anywhere silences the gateway itself.
+    Only addresses are matched, not protocols or ports. Give `sources` if `destinations` are wide: a block
+    from anywhere to 0.0.0.0/0 would cut off the gateway itself.
     """
 
     destinations: tuple[TrafficSelector, ...]
     sources: tuple[TrafficSelector, ...] = ()
-    """Empty: from anywhere."""
+    """Empty means any source."""
 
 
 Destination = IpAddress | Network
-"""Where inner packets go: a host by its address, as a client's virtual one; else the network of a site."""
+"""The inner destination of a client route: a host address such as a virtual IP, or a site's network."""
 
 
 class ClientRoute(msgspec.Struct, frozen=True):
-    """A route to what is behind a client.
+    """A route to a client's virtual IP, or to a network behind it.
 
-    It leads into the interface to which the client's SAs belong: an XFRM interface with their id, a VTI with
-    their mark. SAs without such an interface are found by policies, and the route goes by the gateway's next
-    hop to the client's outer address; then nothing leaves by it that no policy covers.
+    The route leads into the interface of the client's SAs: the XFRM interface with their ID, or the VTI with
+    their mark. For policy-based SAs it uses the next hop towards the client's outer address, and traffic that
+    no policy covers is dropped.
     """
 
     destination: Destination
     towards: IpAddress
     """The client's outer address."""
     carriers: tuple[SaId, ...] = ()
-    """Outbound SAs that carry what goes there."""
+    """The outbound SAs that carry the route's traffic."""
     sources: tuple[Network, ...] = ()
-    """Where it comes from; empty for anywhere."""
+    """The source networks of that traffic; empty for any."""
     is_leased: bool = False
-    """An address that the IKE daemon assigned, perhaps out of the gateway's own network. All else is the
-    client's word, and gets no route if it overlaps a network of the gateway."""
+    """True for a virtual IP that the IKE daemon leased, which may lie in the gateway's own network.
+
+    Any other destination was proposed by the client, and gets no route if it overlaps such a network.
+    """
     generation: int | None = None
     """The higher the generation, the lower the route's metric. None gives the lowest metric."""
 
     @property
     def virtual_address(self) -> IpAddress:
-        """The address of a host."""
+        """The destination, which must be a host address."""
         assert isinstance(self.destination, IpAddress)
         return self.destination
 
@@ -164,10 +169,10 @@ class Kernel(Protocol):
     """A kernel's SAD, SPD and routes. Methods may be called from one task at a time."""
 
     async def sas(self) -> tuple[KernelSa, ...]:
-        """All ESP SAs. Raises KernelError."""
+        """Return all ESP SAs. Raises KernelError."""
 
     async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
-        """Those of these ESP SAs that are there, at the cost of so many. Raises KernelError."""
+        """Return the given ESP SAs that exist, at a cost proportional to `ids`. Raises KernelError."""
 
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]: ...
 
@@ -176,31 +181,30 @@ class Kernel(Protocol):
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]: ...
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """Deletes SAs; one that is gone already counts as done."""
+        """Delete SAs. An SA that is already gone counts as deleted."""
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """Says of SAs that their time is over soon: an IKE daemon that has them replaces them."""
+        """Signal the soft expiry of SAs, which makes the IKE daemon rekey them."""
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        """Blocks come before the IKE daemon's own policies; one that exists counts as done."""
+        """Add block policies that override the IKE daemon's. An existing block counts as added."""
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        """A block that is gone already counts as done."""
+        """Delete block policies. A block that is already gone counts as deleted."""
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        """Deletes the policies of an IKE daemon that died, between these sources and destinations (all
-        directions)."""
+        """Delete a dead IKE daemon's policies between these networks, in all directions."""
 
     async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """Refuses those whose client's SAs belong to an interface that is not there. Changes nothing."""
+        """Check that the interface of each route's SAs exists. Changes nothing."""
 
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """Adds or replaces routes under gossipsa's routing protocol number."""
+        """Add or replace routes under gossipsa's routing protocol number."""
 
     async def guard_networks(
         self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
     ) -> None:
-        """Drops traffic between these networks unless an IPsec policy or a specific route covers it.
+        """Drop traffic between these networks unless an IPsec policy or a specific route covers it.
 
         Replaces the guard of the same name and IP version, and outlives the process. Raises KernelError.
         """
@@ -208,36 +212,36 @@ class Kernel(Protocol):
     async def guard_departing(
         self, routes: Sequence[ClientRoute], *, lasting: bool = False
     ) -> tuple[Answer, ...]:
-        """Does the same for traffic to clients that are about to be removed from the IKE daemon.
+        """Guard, like `guard_networks`, clients that are about to be removed from the IKE daemon.
 
         The guard ends with `end_departures`, or after some minutes unless it is `lasting`.
         """
 
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """Completes that guard after the clients' policies and routes are gone."""
+        """Complete the guard of `guard_departing`, once the clients' policies and routes are gone."""
 
     async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
-        """Deletes the guards of destinations that are served here again."""
+        """Delete the guards of destinations that are served here again."""
 
     async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        """Deletes the routes that a dead IKE daemon left, unless a remaining policy needs them."""
+        """Delete the routes that a dead IKE daemon left, unless a remaining policy needs them."""
 
     async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
-        """A route that is gone already counts as done."""
+        """Delete client routes. A route that is already gone counts as deleted."""
 
     async def routes(self) -> tuple[Destination, ...]:
-        """What has a route under gossipsa's routing protocol number."""
+        """Return the destinations of the routes with gossipsa's routing protocol number."""
 
     async def route_generations(self) -> Mapping[Destination, int]:
-        """The generation of each of those routes; 0 where it is unknown. Raises KernelError."""
+        """Return the generation of each client route; 0 if it is unknown. Raises KernelError."""
 
     def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]: ...
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
-        """Sends an IKE message from the gateway's IKE port, which the IKE daemon owns.
+        """Send an IKE message from one of the IKE daemon's ports. Raises KernelError.
 
-        The non-ESP marker of port 4500 (RFC 3948 section 2.2) is put in front by this method. Others get no
-        turn meanwhile, unless the host has no room: many messages can go out in one. Raises KernelError.
+        On port 4500 this prepends the non-ESP marker (RFC 3948 section 2.2). It yields to other tasks only if
+        the send buffer is full, so that many messages can be sent in one burst.
         """
 
     def ike_messages(self) -> trio.MemoryReceiveChannel[IkeDatagram]:

@@ -1,4 +1,4 @@
-"""The ESP SAs of a client, keys derived from its record."""
+"""Derives a client's ESP SAs, with their keys, from its state."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def child_sas(ike_sa: IkeSa, child: ChildSa, *, endpoints: IkeSa) -> tuple[NewSa
         endpoints: the current IKE_SA, whose addresses and ports ESP uses.
 
     Raises:
-        CallerError: keys cannot be derived, for want of a transform.
+        CallerError: the keys cannot be derived, because a transform is unsupported.
     """
     keys = child_keys_of(ike_sa, child)
     sending, receiving = keys.responder_to_initiator, keys.initiator_to_responder
@@ -50,7 +50,7 @@ def child_sas(ike_sa: IkeSa, child: ChildSa, *, endpoints: IkeSa) -> tuple[NewSa
 
 
 def client_sas(state: ClientState) -> tuple[NewSa, ...]:
-    """Return all SAs of a client, outbound and inbound by turns.
+    """Return all SAs of a client: for each CHILD_SA the outbound one, then the inbound one.
 
     Raises:
         CallerError: an IKE_SA is missing, or keys cannot be derived.

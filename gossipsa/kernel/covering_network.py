@@ -1,4 +1,4 @@
-"""Traffic selectors as the networks that policies are made for."""
+"""Converts between traffic selectors, policy networks and route destinations."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from gossipsa.kernel.prefix import Prefix, covering_prefix, host_prefix
 
 
 def covering_network(selector: TrafficSelector) -> Network:
-    """Return the smallest network that holds a selector's addresses: what charon makes a policy for."""
+    """Return the smallest network that contains a selector's range, as charon uses in its policy."""
     return _network(covering_prefix(selector))
 
 
 def destination_of(network: Network) -> Destination:
-    """Return a network as routes have it: one host by its address."""
+    """Convert a network to a route destination, in which a single host is a plain address."""
     return network.network_address if network.prefixlen == network.max_prefixlen else network
 
 
 def network_of(destination: Destination) -> Network:
-    """Undo `destination_of`."""
+    """Convert a route destination to a network."""
     if isinstance(destination, IPv4Network | IPv6Network):
         return destination
     return _network(host_prefix(destination))
 
 
 _network = lru_cache(maxsize=1 << 10)(Prefix.to_network)
-"""Those of the gateway's side come over and over again, those of a client several times while it moves."""
+"""Cached, because the gateway's networks recur constantly, and a client's several times per move."""

@@ -1,7 +1,7 @@
-"""Gateways without an IKE daemon: clients' SAs straight into the kernel, from keys derived here.
+"""Installs clients' SAs directly into the kernel, for gateways without an IKE daemon.
 
-Clients come by `offer` (negotiated elsewhere) or from the mesh. Nobody answers IKE for them, so there is no
-rekey.
+Clients come from `offer` (negotiated elsewhere) or from the mesh, and their keys are derived here. Nothing
+answers their IKE requests, so they cannot be rekeyed.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ __all__ = ["DirectInstall", "child_sas", "client_sas"]
 
 _EVENTS_MAX = 4096
 _AT_ONCE = 16
-"""Clients whose keys are derived before others have their turn: some 2 ms."""
+"""How many clients' keys to derive before yielding to other tasks: about 2 ms of work."""
 
 
 class DirectInstall:
-    """Implements `gossipsa.daemon.ike_daemon.IkeDaemon` on a kernel alone.
+    """Implements `gossipsa.daemon.ike_daemon.IkeDaemon` using only a kernel.
 
     Attributes:
         active: clients that this gateway serves.
@@ -55,10 +55,10 @@ class DirectInstall:
         await trio.sleep_forever()
 
     async def offer(self, client: ClientId, state: ClientState) -> None:
-        """Take a client that was negotiated elsewhere: install its SAs and announce it.
+        """Install the SAs of a client that was negotiated elsewhere, and emit its event.
 
         Raises:
-            IkeDaemonError: its SAs cannot be installed; none of them is then.
+            IkeDaemonError: an SA could not be installed. None of the client's new SAs remains.
         """
         (answer,) = await self._install([ImportClient(client=client, state=state)])
         if answer is not None:
@@ -67,7 +67,7 @@ class DirectInstall:
         await self._send_event.send(ClientChanged(client, state))
 
     async def withdraw(self, client: ClientId) -> None:
-        """Delete a client and announce that. Raises IkeDaemonError."""
+        """Delete a client's SAs and emit its event. Raises IkeDaemonError."""
         (answer,) = await self.forget_clients([client])
         if answer is not None:
             raise answer
@@ -75,16 +75,16 @@ class DirectInstall:
 
     @property
     def heeds_expiry(self) -> bool:
-        """Without an IKE daemon there is no rekey."""
+        """False: no IKE daemon would rekey an expiring SA."""
         return False
 
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Without an IKE daemon there is nothing to wait for."""
+        """Succeed at once: there is no configuration to wait for."""
         await trio.lowlevel.checkpoint()
         return (None,) * len(clients)
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Without an IKE daemon there is nothing to be configured."""
+        """Accept every client: there is no configuration that it could conflict with."""
         return (None,) * len(clients)
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
@@ -107,7 +107,7 @@ class DirectInstall:
         return tuple(answers)
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
-        """Without an IKE daemon nobody answers requests."""
+        """Do nothing: no IKE daemon answers requests."""
         await trio.lowlevel.checkpoint()
         return (None,) * len(requests)
 
@@ -120,7 +120,7 @@ class DirectInstall:
         return tuple(answers)
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
-        """Follow the clients all of whose SAs are in the kernel."""
+        """Track the clients whose SAs are all in the kernel, and return their IDs."""
         present = {sa.id for sa in await self._kernel.sas()}
         adopted: list[ClientId] = []
         for client in clients:
@@ -132,7 +132,7 @@ class DirectInstall:
         return tuple(adopted)
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
-        """Without an IKE daemon nobody leases any."""
+        """Do nothing: no IKE daemon leases virtual IPs."""
         await trio.lowlevel.checkpoint()
 
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
@@ -141,7 +141,7 @@ class DirectInstall:
         raise IkeDaemonError(f"cannot rekey {child.name} of client {client.hex()}: there is no IKE daemon")
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
-        """Without an IKE daemon there are none."""
+        """Do nothing: without an IKE daemon there are no unknown CHILD_SAs."""
         await trio.lowlevel.checkpoint()
 
     async def rekey_ike_sa(self, client: ClientId) -> None:
@@ -150,7 +150,7 @@ class DirectInstall:
         raise IkeDaemonError(f"cannot rekey the IKE_SA of client {client.hex()}: there is no IKE daemon")
 
     async def _install(self, clients: Sequence[ImportClient]) -> list[Answer]:
-        """Put clients' SAs into the kernel, of each all or none; delete those that it no longer has."""
+        """Install each client's new SAs, all or none, and delete its outdated ones."""
         answers: list[Answer] = []
         wanted: list[tuple[NewSa, ...]] = []
         for client in clients:
@@ -181,7 +181,7 @@ class DirectInstall:
         return [first or second for first, second in zip(answers, undeleted, strict=True)]
 
     async def _delete(self, of_clients: Sequence[Sequence[SaId]]) -> list[Answer]:
-        """Delete SAs of several clients. Of each the first refusal counts."""
+        """Delete the SAs of several clients. Returns the first error of each client."""
         ids = [sa_id for of_client in of_clients for sa_id in of_client]
         results = iter(await self._kernel.delete_sas(ids) if ids else ())
         answers: list[Answer] = []

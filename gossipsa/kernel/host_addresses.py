@@ -1,4 +1,4 @@
-"""The host's own addresses, and which of them the IKE daemon serves clients at if nobody says so."""
+"""Lists the host's addresses, and infers the default addresses at which it serves clients."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ from gossipsa.kernel.xfrm.netlink import (
 _RTM_NEWADDR = 20
 _RTM_GETADDR = 22
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_FLAGS = 1, 2, 8
-_PASSING_FLAGS = 0x01 | 0x08 | 0x20 | 0x40
-"""Secondary (of IPv4) or temporary (of IPv6), a duplicate, deprecated, or tentative."""
+_UNSTABLE_FLAGS = 0x01 | 0x08 | 0x20 | 0x40
+"""Flags of unstable addresses: secondary (IPv4) or temporary (IPv6), duplicate, deprecated, tentative."""
 _SCOPE_UNIVERSE = 0
 _HEADER = struct.Struct("=IHHII")
 _IFADDRMSG = struct.Struct("=BBBBI")
@@ -43,7 +43,7 @@ _LOCAL_IPV6 = IPv6Network("fc00::/7")
 
 
 class HostAddress(NamedTuple):
-    """An address that others may reach and that is there to stay."""
+    """An address of the host, with the index of its interface."""
 
     interface: int
     address: IpAddress
@@ -52,10 +52,10 @@ class HostAddress(NamedTuple):
 def serving_addresses(
     known: IpAddress, host: Collection[HostAddress], *, named: Collection[IpAddress] = ()
 ) -> tuple[IpAddress, ...]:
-    """A gateway's known address, and that of the other family, if there is no doubt which one it is.
+    """Return a gateway's known address, plus its address of the other family if that is unambiguous.
 
-    It is the only one that the IKE daemon's configuration names, or else the only one on the same interface:
-    hosts have many addresses, and a wrong guess would send clients where no IKE daemon serves them.
+    The second address must be the only one that the IKE daemon's configuration names (`named`), or else the
+    only one on the same interface. A wrong guess would redirect clients to where no IKE daemon serves them.
     """
     interfaces = {each.interface for each in host if each.address == known}
     candidates = [each for each in host if each.address.version != known.version]
@@ -63,13 +63,13 @@ def serving_addresses(
         each.address for each in candidates if each.interface in interfaces
     ]
     if len(others) > 1:
-        # Clients from anywhere reach the only one that is not of the site alone.
+        # Prefer global addresses: a unique local address is reachable only within its site.
         others = [address for address in others if address not in _LOCAL_IPV6]
     return (known, *others) if len(others) == 1 else (known,)
 
 
 def local_mesh_address(listen: IpAddress, advertised: IpAddress) -> IpAddress:
-    """The host's address that the advertised one leads to: itself, unless the host is behind a 1:1 NAT.
+    """Return the local address behind the advertised one. They differ only behind a 1:1 NAT.
 
     The host is behind a NAT if it does not have the advertised address. The local address is then the one
     that the mesh listens on or, for a wildcard, the source address of the route to the outside.
@@ -128,9 +128,9 @@ def read_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
 
 
 async def ask_host_addresses(*, every: bool = False) -> tuple[HostAddress, ...]:
-    """The same, in a thread, and until there is an answer.
+    """Run `read_host_addresses` in a thread, and retry until it succeeds.
 
-    While interfaces are made or deleted, by the hundred perhaps, the kernel can take seconds for it.
+    The kernel can take seconds to answer while hundreds of interfaces are created or deleted.
     """
     while True:
         with suppress(KernelError):
@@ -147,7 +147,7 @@ def _address_in(answer: bytes, message: NetlinkMessage, *, every: bool) -> Itera
     }
     if _IFA_FLAGS in values:
         (flags,) = _FLAGS.unpack(values[_IFA_FLAGS])
-    # On a point-to-point link IFA_ADDRESS is the other end's.
+    # On a point-to-point link, IFA_ADDRESS is the peer's address.
     packed = values.get(_IFA_LOCAL, values.get(_IFA_ADDRESS))
-    if packed is not None and (every or (scope == _SCOPE_UNIVERSE and not flags & _PASSING_FLAGS)):
+    if packed is not None and (every or (scope == _SCOPE_UNIVERSE and not flags & _UNSTABLE_FLAGS)):
         yield HostAddress(interface, ip_address(packed))

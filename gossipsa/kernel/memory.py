@@ -1,8 +1,8 @@
-"""An in-memory kernel with a data plane of its own: ESP in UDP on one socket, for demonstrations and tests.
+"""An in-memory kernel with its own ESP-in-UDP data plane, for demos and tests.
 
-One UDP socket stands for the gateway's port 4500. What begins with four zero bytes is IKE (RFC 3948 section
-2.2), what is one byte long is a keep-alive, all else is ESP: opened, and its payload sent back by the SA of
-the other direction.
+One UDP socket stands in for the gateway's port 4500. A datagram that starts with four zero bytes is IKE (RFC
+3948 section 2.2), and one of a single byte is a NAT keepalive. Anything else is ESP, whose payload is
+decrypted and echoed through the opposite SA.
 """
 
 from __future__ import annotations
@@ -42,52 +42,52 @@ _NON_ESP_MARKER = bytes(4)
 _DATAGRAM_BYTES_MAX = 0xFFFF
 _KEEP_ALIVE_BYTES = 1
 _AT_ONCE_MAX = 64
-"""Packets worked on before others have their turn: some 2 ms."""
+"""How many packets to process before yielding to other tasks: about 2 ms of work."""
 _READ_AT_ONCE_MAX = 256
 _PACKETS_MAX = 4_096
-"""That wait: of more, the oldest are lost, as on a network card."""
+"""The length of the packet queue. When it is full, the oldest packets are dropped."""
 _LISTED_AT_ONCE = 512
-"""SAs: some 2 ms, too."""
+"""How many SAs to list before yielding to other tasks: about 2 ms of work."""
 _BUFFER_BYTES = 16 << 20
-"""A real kernel works on packets while its daemons are busy; what waits here must not be lost."""
+"""Large enough to lose no packets while the daemon is busy, when a real kernel would keep forwarding."""
 _SO_RCVBUFFORCE = 33
 _PEERS_MAX = 16_384
 
 
 class MemoryKernelSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """How the in-memory kernel meets the network."""
+    """Settings of the in-memory kernel."""
 
     listen: Endpoint
-    """Where clients send ESP and IKE; port 0 takes any free one, see `MemoryKernel.local`."""
+    """Where clients send ESP and IKE. Port 0 selects a free port, which `MemoryKernel.local` reports."""
     replay_window_packets: int = 64
-    """Replay window of SAs."""
+    """The size of each SA's replay window."""
     limit_events_max: int = 4096
-    """Limit events that wait for their reader."""
+    """How many packet limit events may be queued."""
     ike_messages_max: int = 1024
-    """IKE messages that wait for their reader."""
+    """How many IKE messages may be queued."""
 
 
 class MemoryKernelCounters(msgspec.Struct, kw_only=True):
-    """Numbers that only grow. Read them for metrics."""
+    """Monotonic counters for metrics."""
 
     inbound_drops: dict[InboundDrop, int]
     """ESP packets dropped, by reason."""
     unanswered: int = 0
-    """Payloads that could not be sent back: blocked, no SA, or its numbers used up."""
+    """Payloads that were not echoed, because the SA was blocked, missing or out of sequence numbers."""
     send_errors: int = 0
     """Datagrams that the host refused to send."""
     dropped_events: int = 0
-    """Limit events dropped because nobody read them in time."""
+    """Packet limit events dropped because their queue was full."""
     dropped_ike_messages: int = 0
-    """IKE messages dropped because nobody read them in time."""
+    """IKE messages dropped because their queue was full."""
 
 
 class MemoryKernel:
     """Implements `gossipsa.kernel.backend.Kernel`; get it from `open_memory_kernel`.
 
     Attributes:
-        sad: the kernel proper, open to tests that let operations fail.
-        local: where it listens.
+        sad: the SAs, policies and routes. Tests use it to inject failures.
+        local: the endpoint to which the socket is bound.
     """
 
     def __init__(self, settings: MemoryKernelSettings, *, udp: socket.socket) -> None:
@@ -124,7 +124,7 @@ class MemoryKernel:
         return await self._done(self.sad.delete_sas(ids))
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """No IKE daemon listens to it."""
+        """Always fail: no IKE daemon would rekey the SAs."""
         await trio.lowlevel.checkpoint()
         return (
             KernelError("cannot expire the SA: there is no IKE daemon to rekey it", errno=errno.EOPNOTSUPP),
@@ -140,7 +140,7 @@ class MemoryKernel:
         return await self._done(self.sad.delete_outbound_policies(destinations))
 
     async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """It has no interfaces."""
+        """Accept every route: this kernel has no interfaces."""
         await trio.lowlevel.checkpoint()
         return (None,) * len(routes)
 
@@ -165,7 +165,7 @@ class MemoryKernel:
         return await self._done((None,) * len(destinations))
 
     async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """It sends nothing unencrypted."""
+        """Do nothing: this kernel never sends unencrypted packets."""
         await trio.lowlevel.checkpoint()
         return (None,) * len(routes)
 
@@ -184,7 +184,7 @@ class MemoryKernel:
         return self._limits
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
-        """Send from the one socket, whatever port `source` names. Raises KernelError."""
+        """Send from this kernel's only socket, ignoring the port of `source`. Raises KernelError."""
         try:
             self._send(_NON_ESP_MARKER + data, destination)
         except OSError as error:
@@ -199,7 +199,7 @@ class MemoryKernel:
     async def run(self) -> None:
         """Serve the socket until cancelled.
 
-        IKE messages wait for no packets: those are a real kernel's own work, and hold up no daemon.
+        IKE messages bypass the ESP queue, because a real kernel's ESP processing does not delay the daemon.
         """
         packets: deque[tuple[bytes, Endpoint]] = deque(maxlen=_PACKETS_MAX)
         while True:
@@ -300,5 +300,5 @@ def _enlarge_buffer(udp: socket.socket) -> None:
     try:
         udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
     except PermissionError:
-        # As much as the host gives to everybody.
+        # Without privileges, the size is capped at net.core.rmem_max.
         udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)

@@ -1,15 +1,15 @@
-"""A kernel's IPsec in memory: SAs, policies, blocks and routes, with Linux's answers and Linux's counting.
+"""An in-memory model of Linux's SAs, policies and routes, with the same errors and packet counting.
 
-Pure: no clock, no sockets, randomness as an argument. What it keeps of Linux (net/xfrm) is all that the rest
-of gossipsa relies on:
+It has no clock and no sockets, and takes randomness as an argument. It reproduces the behaviour of net/xfrm
+on which gossipsa relies:
 
-- An SA is named by SPI and destination; adding one that exists is refused with EEXIST.
-- The hard packet limit is checked before a packet is counted: with the counter at the limit the packet is
-  dropped, the SA is gone and one hard event comes. With the counter set to the sequence number, the limit
-  fences the sequence number.
-- The soft limit gives one event; setting limits anew arms it again.
-- A sequence number never wraps: the packets after the last one are dropped, the SA stays.
-- A block comes before everything else on the way out.
+- An SA is identified by SPI and destination. Adding an existing one fails with EEXIST.
+- The hard packet limit is checked before a packet is counted. At the limit, the packet is dropped, the SA is
+  deleted, and one hard event is emitted. If the counter is set to the sequence number, the limit therefore
+  caps the sequence number.
+- The soft limit emits one event. Setting the limits again rearms it.
+- Sequence numbers never wrap. After the last one, packets are dropped and the SA remains.
+- A block overrides every other outbound policy.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from gossipsa.kernel.prefix import Prefix, covering_prefix, host_prefix
 T = TypeVar("T")
 
 NO_NEXT_HEADER = 59
-"""Next header of payloads that are no IP packets (RFC 8200 section 4.7)."""
+"""The Next Header value for payloads that are not IP packets (RFC 8200 section 4.7)."""
 
 _LIMIT_EVENTS_MAX = 1 << 16
 _ESP_HEADER = struct.Struct("!II")
@@ -57,7 +57,7 @@ _AES_CBC = int(EncryptionTransform.AES_CBC)
 
 
 class Operation(Enum):
-    """What can be refused on purpose."""
+    """The operations that `MemorySad.refuse_next` can make fail."""
 
     SET_NUMBERS = "set numbers"
     SET_PACKET_LIMITS = "set packet limits"
@@ -71,12 +71,12 @@ class Operation(Enum):
 
 
 class InboundDrop(Enum):
-    """Why a packet that arrived was dropped; names as in /proc/net/xfrm_stat."""
+    """Why an inbound packet was dropped. The values are the names in /proc/net/xfrm_stat."""
 
     HEADER_ERROR = "InHdrError"
     NO_STATE = "InNoStates"
     PROTOCOL_ERROR = "InStateProtoError"
-    """It does not authenticate."""
+    """The integrity check failed."""
     SEQUENCE_ERROR = "InStateSeqError"
     """A replay, or too old."""
     EXPIRED = "InStateExpired"
@@ -90,7 +90,7 @@ class Sealed(msgspec.Struct, frozen=True, gc=False):
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
-    """A packet that arrived, authenticated."""
+    """An inbound packet, authenticated and decrypted."""
 
     id: SaId
     sequence: int
@@ -101,7 +101,7 @@ class Opened(msgspec.Struct, frozen=True, gc=False):
 class _Sa(msgspec.Struct, kw_only=True, gc=False):
     new: NewSa
     towards: tuple[Prefix, ...]
-    """What an outbound one is for."""
+    """The destination networks of an outbound SA."""
     cipher: EspCipher
     endpoint: Endpoint
     sent: int
@@ -128,12 +128,11 @@ class _Sa(msgspec.Struct, kw_only=True, gc=False):
 
 
 class MemorySad:
-    """SAD, SPD and routes of one gateway.
+    """The SAD, SPD and routes of one gateway.
 
     Args:
-        random_bytes: gives so many unpredictable bytes, for the IVs of CBC ciphers. Counter modes take the
-            sequence number.
-        window_packets: size of replay windows.
+        random_bytes: returns n unpredictable bytes, for CBC IVs. Counter modes use the sequence number.
+        window_packets: the size of replay windows.
     """
 
     def __init__(self, *, random_bytes: Callable[[int], bytes], window_packets: int = 64) -> None:
@@ -141,20 +140,20 @@ class MemorySad:
         self._window_packets = window_packets
         self._sas: dict[SaId, _Sa] = {}
         self._by_spi: dict[int, _Sa] = {}
-        """The one that was added last: nearly always the only one, and found without hashing an address."""
+        """The newest SA with each SPI. A fast path that avoids hashing the address."""
         self._policies: dict[Prefix, list[SaId]] = {}
         self._blocked: NetworkIndex[OutboundBlock] = NetworkIndex()
         self._routes: dict[Destination, int] = {}
         self._limit_events: deque[PacketLimitReached] = deque(maxlen=_LIMIT_EVENTS_MAX)
         self._refusals: dict[Operation, deque[int]] = {operation: deque() for operation in Operation}
 
-    # What `Kernel` asks for.
+    # The operations of `Kernel`.
 
     def sas(self) -> tuple[KernelSa, ...]:
         return tuple(sa.to_kernel_sa() for sa in self._sas.values())
 
     def sa_ids(self) -> tuple[SaId, ...]:
-        """What `sas` would list."""
+        """Return the IDs of all SAs."""
         return tuple(self._sas)
 
     def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
@@ -194,7 +193,7 @@ class MemorySad:
         return dict(self._routes)
 
     def take_limit_events(self) -> tuple[PacketLimitReached, ...]:
-        """Return the events since the last call, oldest first; the newest 65,536 of them."""
+        """Return the events since the last call, oldest first. Only the newest 65,536 are kept."""
         if not self._limit_events:
             return ()
         events = tuple(self._limit_events)
@@ -206,13 +205,13 @@ class MemorySad:
     def seal_outbound(
         self, to: IpAddress | SaId, payload: bytes, *, next_header: int = NO_NEXT_HEADER
     ) -> Sealed | None:
-        """Encrypt a packet.
+        """Encrypt an outbound packet.
 
         Args:
-            to: an address, for which the newest SA whose destinations hold it is taken; or an SA.
+            to: an SA, or an address, which selects the newest SA of the narrowest matching policy.
 
         Returns:
-            None if it is dropped: blocked, no such SA, limit reached, or sequence numbers used up.
+            None if the packet is dropped: blocked, no SA, limit reached, or sequence numbers exhausted.
         """
         if isinstance(to, SaId):
             sa = self._sas.get(to)
@@ -234,13 +233,13 @@ class MemorySad:
     def open_inbound(
         self, packet: bytes, *, destination: IpAddress, source: Endpoint | None = None
     ) -> Opened | InboundDrop:
-        """Decrypt a packet that arrived.
+        """Authenticate and decrypt an inbound packet.
 
         Args:
-            packet: from the SPI on.
-            destination: our address that it was sent to.
-            source: where it came from. The SA of the other direction sends there from now on, if the packet
-                is authentic and the newest so far (RFC 7296 section 2.23).
+            packet: the ESP packet, starting at the SPI.
+            destination: the local address to which it was sent.
+            source: the sender. If the packet is authentic and the newest so far, the opposite SA sends to
+                this endpoint from now on (RFC 7296 section 2.23).
         """
         if len(packet) < _ESP_HEADER.size:
             return InboundDrop.HEADER_ERROR
@@ -273,18 +272,18 @@ class MemorySad:
         return Opened(sa.new.id, sequence, next_header, payload)
 
     def reverse_of(self, sa_id: SaId) -> SaId | None:
-        """Return the SA of the other direction, if it is there."""
+        """Return the opposite SA of the same CHILD_SA, if it exists."""
         sa = self._sas.get(sa_id)
         reverse = sa.new.reverse if sa else None
         return reverse if reverse in self._sas else None
 
-    # Faults.
+    # Fault injection.
 
     def refuse_next(self, operation: Operation, code: int, *, items: int = 1) -> None:
-        """Let the next items of an operation fail with this errno, without effect."""
+        """Make the next `items` items of an operation fail with the errno `code`."""
         self._refusals[operation].extend([code] * items)
 
-    # One item each. Raise KernelError.
+    # Operations on single items, which raise KernelError.
 
     def _each(
         self, operation: Operation, items: Sequence[T], execute: Callable[[T], None]
@@ -389,10 +388,10 @@ class MemorySad:
     def _delete_route(self, destination: Destination) -> None:
         self._routes.pop(destination, None)
 
-    # As net/xfrm does it.
+    # Packet processing, modelled on net/xfrm.
 
     def _may_count(self, sa: _Sa) -> bool:
-        """xfrm_state_check_expire(): False if the hard limit is reached, and the SA is gone then."""
+        """Mirror xfrm_state_check_expire(): at the hard limit, delete the SA and return False."""
         sa.is_used = True
         if sa.packets >= sa.hard:
             self._delete(sa.new.id)
@@ -404,7 +403,7 @@ class MemorySad:
         return True
 
     def _sa_towards(self, host: Prefix) -> _Sa | None:
-        # As charon's priorities have it: the narrowest selector first, and none is narrower than one host.
+        # The narrowest selector wins, as with charon's policy priorities. Try the host itself first.
         narrowest = host
         if host not in self._policies:
             matching = [network for network in self._policies if network.holds(host)]
@@ -417,5 +416,5 @@ class MemorySad:
         iv_bytes = sa.cipher.iv_bytes
         if sa.new.encryption == _AES_CBC:
             return self._random_bytes(iv_bytes)
-        # RFC 4106 section 3.1: any IV that is used once. Whoever shares the key has other numbers.
+        # RFC 4106 section 3.1 allows any unique IV. Other gateways with this key use other sequence numbers.
         return sa.sent.to_bytes(iv_bytes, "big")

@@ -1,4 +1,4 @@
-"""Finds what overlaps a network among very many, most of them single hosts."""
+"""An index for overlap queries over many networks, most of which are single hosts."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ Thing = TypeVar("Thing", bound=Hashable)
 
 
 class NetworkIndex(Generic[Thing]):
-    """Things by network. The same thing may stand under several."""
+    """Maps networks to values. A value may be stored under several networks."""
 
     def __init__(self) -> None:
         self._things: dict[tuple[int, int], dict[int, dict[Thing, None]]] = {}
-        """By width and length of the prefix, then by its bits."""
+        """Keyed by address width and prefix length, then by the prefix's leading bits."""
 
     def add(self, network: Prefix, thing: Thing) -> None:
         alike = self._things.setdefault((network.width, network.length), {})
         alike.setdefault(network.leading, {})[thing] = None
 
     def remove(self, network: Prefix, thing: Thing) -> None:
-        """Nothing happens if it is not there."""
+        """Remove a value from a network, if it is present."""
         alike = self._things.get((network.width, network.length), {})
         things = alike.get(network.leading)
         if things is None:
@@ -34,7 +34,7 @@ class NetworkIndex(Generic[Thing]):
                 del self._things[network.width, network.length]
 
     def overlapping(self, network: Prefix) -> list[Thing]:
-        """What stands under networks that hold this one or are held by it."""
+        """Return the values of all networks that contain this network or are contained in it."""
         found: list[Thing] = []
         for (width, length), alike in self._things.items():
             if width != network.width:

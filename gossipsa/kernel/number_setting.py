@@ -1,7 +1,7 @@
-"""What `SetNumbers` means, for every kernel alike: numbers only ever move upwards.
+"""The rules of `SetNumbers` that all kernel backends share: sequence numbers never decrease.
 
-A sequence number that went out must never go out again, and one that was accepted must never be accepted
-again; both would follow from a record that is older than what the kernel knows.
+A number must never be sent twice or accepted twice. Either could happen if a record that is older than the
+kernel's state were applied unchecked.
 """
 
 from __future__ import annotations
@@ -20,14 +20,11 @@ def sequence_max(*, esn: bool) -> int:
 
 
 def check_numbers(change: SetNumbers, *, kernel_sent: int, esn: bool) -> None:
-    """Refuse a change that would set numbers back.
-
-    Args:
-        kernel_sent: oseq of the SA now.
+    """Refuse a change that could reuse sequence numbers. `kernel_sent` is the SA's current oseq.
 
     Raises:
-        KernelError: ERANGE for a number that does not fit; EINVAL for one below the kernel's, and for an SA
-            that has sent packets unless `sent` is given: it may send on while the change is under way.
+        KernelError: ERANGE if a number is too large for the SA. EINVAL if `sent` is below the kernel's, or is
+            missing for an SA that has sent packets and so may send more during the change.
     """
     highest = max(change.sent or 0, change.received or 0)
     if highest > sequence_max(esn=esn):
@@ -42,12 +39,12 @@ def check_numbers(change: SetNumbers, *, kernel_sent: int, esn: bool) -> None:
 
 
 def merge_window(current: ReplayWindow, received: int, words: Sequence[int] | None) -> ReplayWindow:
-    """Return the window that has seen what `current` has seen and what a record says was received.
+    """Return the union of a replay window and the window in a record.
 
     Args:
-        received: highest number of the record.
-        words: its bitmap, as the ring of a window of the same size; None, or of another size: everything up
-            to `received` counts as seen.
+        received: the record's highest received number.
+        words: the record's bitmap, as a ring. If it is None or its size differs from the window's, all
+            numbers up to `received` count as seen.
     """
     size, mask = current.window_packets, (1 << current.window_packets) - 1
     if words is not None and len(words) == -(-size // 32):

@@ -1,6 +1,6 @@
-"""Networks as plain numbers, for what is compared and looked up for every client and packet.
+"""Networks as plain integers, for per-client and per-packet lookups.
 
-`ipaddress` hashes and compares in Python, and takes ten times as long.
+`ipaddress` hashes and compares in Python code, which takes ten times as long.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Prefix(msgspec.Struct, frozen=True, gc=False):
         return str(self.to_network())
 
     def holds(self, inner: Prefix) -> bool:
-        """True if every address of `inner` is one of these; False across address families."""
+        """True if this network contains `inner`. Always False across address families."""
         return (
             self.width == inner.width
             and self.length <= inner.length
@@ -42,7 +42,7 @@ class Prefix(msgspec.Struct, frozen=True, gc=False):
         return kind((self.leading << self.width - self.length, self.length))
 
     def ends(self) -> tuple[IpAddress, IpAddress]:
-        """Its first address, and its last one."""
+        """Return the first and the last address."""
         kind = IPv4Address if self.width == _IPV4_BITS else IPv6Address
         free = self.width - self.length
         first = kind(self.leading << free)
@@ -50,7 +50,7 @@ class Prefix(msgspec.Struct, frozen=True, gc=False):
 
 
 def covering_prefix(selector: TrafficSelector) -> Prefix:
-    """The smallest network that holds a selector's addresses: what charon makes a policy for."""
+    """Return the smallest prefix that contains a selector's range, as charon uses in its policy."""
     width = _IPV4_BITS if isinstance(selector.start, IPv4Address) else _IPV6_BITS
     start = int(selector.start)
     free = (start ^ int(selector.end)).bit_length()
@@ -58,12 +58,12 @@ def covering_prefix(selector: TrafficSelector) -> Prefix:
 
 
 def host_prefix(address: IpAddress) -> Prefix:
-    """That of one address."""
+    """Return the /32 or /128 prefix of an address."""
     width = _IPV4_BITS if isinstance(address, IPv4Address) else _IPV6_BITS
     return Prefix(width, width, int(address))
 
 
 def prefix_of(network: Network) -> Prefix:
-    """Undo `Prefix.to_network`."""
+    """Convert an `ipaddress` network to a `Prefix`."""
     width, length = network.max_prefixlen, network.prefixlen
     return Prefix(width, length, int(network.network_address) >> width - length)

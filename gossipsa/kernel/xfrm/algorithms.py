@@ -1,4 +1,4 @@
-"""The kernel's names of the transforms that IKEv2 negotiates (net/xfrm/xfrm_algo.c)."""
+"""The kernel's names for the transforms that IKEv2 negotiates (net/xfrm/xfrm_algo.c)."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def algorithm_attributes(
     """Return the attributes of a NEWSA message for a pair of transforms.
 
     Raises:
-        KernelError: EOPNOTSUPP, no name is known for one of them.
+        KernelError: EOPNOTSUPP if a transform has no known kernel algorithm.
     """
     aead = _AEAD.get(encryption)  # type: ignore[call-overload]
     if aead is not None:

@@ -1,8 +1,8 @@
-"""Routes to what is behind clients, by which nothing leaves unencrypted.
+"""Adds client routes in such a way that their traffic cannot leave unencrypted.
 
-On a route-based gateway packets for a client are sealed because they are routed into an interface. A route
-past it would send them out as they are: so a route of ours leads into the interface that has the client's
-SAs. Elsewhere policies find whatever passes, and a guard stands where they find nothing.
+On a route-based gateway, packets are encrypted only because they are routed into an XFRM interface or VTI, so
+the route must lead into the interface of the client's SAs. On a policy-based gateway any route will do, and a
+guard policy drops what the IKE daemon's policies do not match.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from gossipsa.kernel.xfrm.tunnel_interfaces import (
 
 
 class ClientRoutes:
-    """Joins SAs, interfaces, policies and routes.
+    """Coordinates client routes with their SAs, interfaces and guard policies.
 
     Args:
-        route: a request socket.
+        route: an rtnetlink request socket.
     """
 
     def __init__(
@@ -43,15 +43,15 @@ class ClientRoutes:
     async def check(
         self, routes: Sequence[ClientRoute], *, interface_ids: Collection[int]
     ) -> tuple[Answer, ...]:
-        """Refuse those that can lead nowhere. Raises KernelError.
+        """Check that each route has a usable interface. Raises KernelError.
 
         Args:
-            interface_ids: for which traffic is held back while clients are installed.
+            interface_ids: the XFRM interface IDs whose traffic is blocked while clients are installed.
         """
         answers: list[Answer] = []
         for way in await self._ways(routes):
             if isinstance(way, TunnelInterface) and way.interface_id not in (0, *interface_ids):
-                # There is an interface for each client, or it has just been made.
+                # The interface is specific to this client, or was only just created.
                 reason = (
                     f"no-interface: traffic through if_id {way.interface_id} was not blocked during the "
                     "takeover"
@@ -70,7 +70,7 @@ class ClientRoutes:
         for index, route in enumerate(routes):
             own = None if route.is_leased else overlaps.get(route.destination)
             if own is not None:
-                # Whoever is there would be cut off, the gateway itself perhaps.
+                # The route would cut off the hosts on that network, and perhaps the gateway itself.
                 reason = (
                     f"refusing to add a route to {route.destination}, which overlaps this gateway's own "
                     f"network {own}"
@@ -100,7 +100,8 @@ class ClientRoutes:
         )
         for index, answer in zip(possible, added, strict=True):
             answers[index] = answer
-        # What is routed into an interface passes the SPD twice, the first time without a policy.
+        # Packets routed into an interface pass the SPD twice, first without a matching policy, so a guard
+        # would drop them.
         await self._guards.delete(
             [
                 network_of(route.destination)
@@ -117,17 +118,17 @@ class ClientRoutes:
         return tuple(first or second for first, second in zip(answers, guards, strict=True))
 
     async def dump(self) -> tuple[Destination, ...]:
-        """What has a route of ours, or a guard that outlived it. Raises KernelError."""
+        """Return the destinations that have a client route or a leftover guard. Raises KernelError."""
         found = dict.fromkeys(await self._routes.dump())
         found.update(dict.fromkeys(map(destination_of, self._guards.guarded)))
         return tuple(found)
 
     async def generations(self) -> dict[Destination, int]:
-        """Return the generation of all that `dump` lists; 0 where it is unknown. Raises KernelError."""
+        """Return the generation of each destination of `dump`; 0 if unknown. Raises KernelError."""
         return dict.fromkeys(map(destination_of, self._guards.guarded), 0) | await self._routes.generations()
 
     async def _ways(self, routes: Sequence[ClientRoute]) -> list[TunnelInterface | KernelError | None]:
-        """For each route the interface into which it must lead, or None, or why there is none."""
+        """Return each route's tunnel interface, None if it needs none, or an error if it is unusable."""
         ids = tuple(dict.fromkeys(carrier for route in routes for carrier in route.carriers))
         carriers = {carrier.id: carrier for carrier in await self._associations.find_carriers(ids)}
         if all(carrier.mark is None and not carrier.interface_id for carrier in carriers.values()):

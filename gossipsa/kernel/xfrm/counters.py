@@ -1,4 +1,4 @@
-"""What the XFRM kernel met and could not pass on."""
+"""Counters of the events that the XFRM backend lost or could not process."""
 
 from __future__ import annotations
 
@@ -6,19 +6,19 @@ import msgspec
 
 
 class XfrmCounters(msgspec.Struct, kw_only=True):
-    """Numbers that only grow. Read them for metrics."""
+    """Monotonic counters for metrics."""
 
     event_overflows: int = 0
     """Times the kernel dropped events; each led to a listing of all SAs."""
     failed_resyncs: int = 0
-    """Listings after lost events that failed in turn."""
+    """Listings that failed after events were lost."""
     failed_fence_renewals: int = 0
-    """Times the limits of SAs that send large packets whole could not be set anew: they may end early."""
+    """Failed renewals of packet limits (see `segmentation`). The affected SAs may expire early."""
     malformed_events: int = 0
     """Events that could not be decoded."""
     dropped_events: int = 0
-    """Limit events dropped because nobody read them in time."""
+    """Packet limit events dropped because their queue was full."""
     dropped_ike_messages: int = 0
-    """Copies of IKE messages dropped because nobody read them in time."""
+    """Captured IKE messages dropped because their queue was full."""
     malformed_ike_datagrams: int = 0
-    """Datagrams on the IKE ports that are no IKE message."""
+    """Datagrams on the IKE ports that were not IKE messages."""

@@ -50,7 +50,7 @@ class DepartureRoutes:
                     )
 
     def is_guarded(self, destination: Destination) -> bool:
-        """Tell whether a destination has a guard."""
+        """True if a destination has a guard."""
         return network_of(destination) in self._routes
 
     async def guard(self, routes: Sequence[ClientRoute], *, lasting: bool) -> tuple[Answer, ...]:
@@ -112,7 +112,7 @@ class DepartureRoutes:
             )
 
     async def end_expired(self, *, now_s: float) -> None:
-        """Delete the guards whose time is over. Raises KernelError."""
+        """Delete the expired guards. Raises KernelError."""
         await self._delete(
             [
                 route

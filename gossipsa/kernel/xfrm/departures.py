@@ -32,18 +32,18 @@ from gossipsa.kernel.xfrm.routes import decode_default_interface, decode_next_ho
 from gossipsa.kernel.xfrm.uapi import Selector
 
 GUARDED_S = 300.0
-"""Longer than routing daemons take to notice that a neighbour is gone."""
+"""How long a guard lasts: longer than routing daemons take to notice a dead neighbour."""
 _LOOK_S = 10.0
 _ENDED_AT_ONCE = 128
-"""Some 3 ms of work; the socket lets others have a turn after so many."""
+"""Policies deleted per batch: about 3 ms of work, after which the socket yields to other tasks."""
 
 
 class Departures:
-    """Works on the SPD by way of a request socket.
+    """Adds and expires the block policies of departed clients.
 
     Args:
         xfrm, route: request sockets.
-        left: policies of ours that were there before: an earlier boot's end when their time is over.
+        left: gossipsa's policies that an earlier instance left. Its departure policies expire here too.
     """
 
     def __init__(
@@ -52,13 +52,13 @@ class Departures:
         self._xfrm = xfrm
         self._route = route
         self._since_s: dict[Selector, float] = {}
-        """The oldest first."""
+        """When each policy was added, oldest first."""
         for record in left:
             if is_of_departure(record):
                 self._since_s[record.selector] = time.monotonic()
 
     async def guard(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        """Drop what would go unencrypted to where these routes led. Raises KernelError."""
+        """Block unencrypted traffic to the destinations of these routes. Raises KernelError."""
         towards = dict.fromkeys(route.towards for route in routes)
         ways = await self._route.ask([encode_lookup(address) for address in towards], decode_next_hop)
         to_client = {
@@ -92,7 +92,7 @@ class Departures:
         )
 
     async def end_old(self, *, now_s: float) -> None:
-        """Delete those whose time is over. Raises KernelError."""
+        """Delete the expired policies. Raises KernelError."""
         while over := [
             selector
             for selector, since_s in islice(self._since_s.items(), _ENDED_AT_ONCE)
@@ -103,15 +103,15 @@ class Departures:
             await self._xfrm.execute([encode_unblock(selector, interface_id=0) for selector in over])
 
     async def run(self) -> None:
-        """Delete each when its time is over, until cancelled."""
+        """Delete expired policies periodically until cancelled."""
         while True:
             await trio.sleep(_LOOK_S)
             try:
                 await self.end_old(now_s=time.monotonic())
             except KernelError:
-                continue  # They do no harm.
+                continue  # A leftover policy is harmless.
 
 
 def is_of_departure(record: PolicyRecord) -> bool:
-    """True for a policy of this module's."""
+    """True if this module created the policy."""
     return record.selector.user == GUARD_USER and record.selector.interface_index != 0

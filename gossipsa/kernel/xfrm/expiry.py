@@ -1,4 +1,4 @@
-"""The kernel's EXPIRE events, as far as they tell of packet limits."""
+"""Monitors the kernel's EXPIRE events for packet limits."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ _HARD_OFFSET = UserSaInfoField.layout.size
 
 
 class ExpiryMonitor:
-    """Turns EXPIRE messages into PacketLimitReached.
+    """Turns EXPIRE messages into `PacketLimitReached` events.
 
-    If the kernel drops events, because they come faster than they are read, the SAs are listed and soft
-    limits that were reached are announced (again). An SA that vanished at its hard limit meanwhile is not
-    announced: it is missing in the next listing of whoever counts on it.
+    If the socket overflows, the monitor lists all SAs and reports every soft limit that has been reached,
+    possibly a second time. An SA that was deleted at its hard limit meanwhile is not reported. Callers find
+    it missing in their next listing.
 
     Args:
-        limits: where events go; one that does not fit is dropped and counted.
-        buffer_bytes: receive buffer of the socket.
+        limits: the channel for events. If it is full, the event is dropped and counted.
+        buffer_bytes: the size of the socket's receive buffer.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class ExpiryMonitor:
 
 
 def decode_expire(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PacketLimitReached | None:
-    """Decode an EXPIRE message. None if it is about a limit of time, or of bytes alone, or not about ESP.
+    """Decode an EXPIRE message. Returns None unless an ESP SA has reached its packet limit.
 
     Raises:
         NetlinkFormatError: truncated.
@@ -106,6 +106,6 @@ def decode_expire(buffer: bytes | bytearray | memoryview, start: int, end: int) 
 
 
 def _has_reached(info: UserSaInfo, *, hard: bool) -> bool:
-    """True for a limit of packets, and for one of bytes that goes with it: see segmentation.py."""
+    """True if the packet limit is reached, or the byte limit that accompanies it (see `segmentation`)."""
     packets, bytes_ = (info.hard_packets, info.hard_bytes) if hard else (info.soft_packets, info.soft_bytes)
     return packets != XFRM_INF and (info.current_packets >= packets or info.current_bytes >= bytes_)

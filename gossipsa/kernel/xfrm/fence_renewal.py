@@ -1,4 +1,4 @@
-"""Sets the limits of SAs anew whose packets may use several numbers, before they are used up."""
+"""Renews the limits of SAs with segmentation offload before they run out. See `segmentation`."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from gossipsa.kernel.xfrm.security_associations import SecurityAssociations
 _WAIT_MAX_S = 1.0
 _WAIT_MIN_S = 0.02
 _AIM = 0.25
-"""Of its allowance that the busiest SA shall have used when it is looked at."""
+"""The share of its allowance that the busiest SA should have used at each check."""
 
 
 async def renew_fences(associations: SecurityAssociations, counters: XfrmCounters) -> None:
-    """Look at them as often as the busiest one needs it, until cancelled."""
+    """Renew packet limits until cancelled, at an interval that adapts to the busiest SA."""
     wait_s = _WAIT_MIN_S
     while True:
         if not associations.has_fences.is_set():

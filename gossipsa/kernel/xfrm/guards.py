@@ -1,7 +1,8 @@
-"""Policies that let nothing out unencrypted where a route of ours leads.
+"""Guard policies, which keep traffic on a client route from leaving unencrypted.
 
-A block comes before the IKE daemon's policies, a guard after them: it drops what none of them covers. The
-client may have just gone, its new SAs may belong elsewhere, or the policies want a mark that a packet lacks.
+A block has a higher priority than the IKE daemon's policies. A guard has a lower one, so it drops only what
+none of them matches: for example, when the client has just gone, its new SAs belong to another interface, or
+a packet lacks the mark that the policies require.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.kernel.xfrm.uapi import Selector
 
 LAST_PRIORITY = 2**32 - 1
-"""After every policy of the IKE daemon."""
+"""The lowest priority, below every policy of the IKE daemon."""
 
 
 class Guards:
-    """Works on the SPD by way of a request socket.
+    """Adds and deletes guard policies.
 
     Args:
-        left: policies of ours that were there before. Those with an interface are `departures`'.
+        left: gossipsa's policies that an earlier instance left. `departures` handles any with an interface.
     """
 
     def __init__(self, requests: RequestSocket, *, left: Iterable[PolicyRecord] = ()) -> None:
@@ -43,11 +44,11 @@ class Guards:
 
     @property
     def guarded(self) -> tuple[Network, ...]:
-        """Where guards are."""
+        """The networks that have a guard."""
         return tuple(self._selectors)
 
     async def add(self, sources: Mapping[Network, Sequence[Network]]) -> tuple[Answer, ...]:
-        """Guard networks against what comes from others, or from anywhere if none are named."""
+        """Guard each network against traffic from its sources, or from anywhere if it has none."""
         messages = []
         for network, of_network in sources.items():
             selectors = drop_selectors([network], of_network, user=GUARD_USER)
@@ -64,7 +65,7 @@ class Guards:
         )
 
     async def delete(self, networks: Sequence[Network]) -> tuple[Answer, ...]:
-        """One that is not there counts as done."""
+        """Delete the guards of these networks. A guard that is already gone counts as deleted."""
         messages = [
             [encode_unblock(selector, interface_id=0) for selector in self._selectors.pop(network, ())]
             for network in networks

@@ -1,4 +1,4 @@
-"""The routes that lead traffic to IPsec policies without being gossipsa's own.
+"""Handles the routes that charon or the operator added to lead traffic to IPsec policies.
 
 With `install_routes = yes` charon adds a route for each policy to its own table, which comes before the main
 one. A charon that was killed leaves them behind. Once the policy is gone, such a route sends packets towards
@@ -65,7 +65,7 @@ class IkeRoutes:
         }
 
     async def leading_outside(self, routes: Sequence[ClientRoute]) -> list[ClientRoute]:
-        """Return those whose destination has a configured route by the same next hop as the client itself.
+        """Return the routes whose destination has a configured route via the client's own next hop.
 
         Operators add such routes in place of charon's. They are not default routes, so guard tables let
         their traffic pass.

@@ -1,8 +1,8 @@
-"""IKE messages past the IKE daemon: sent from its ports, and copies of those that arrive there.
+"""Sends IKE messages from the IKE daemon's ports, and captures copies of those that arrive there.
 
-A raw IPPROTO_UDP socket may send any UDP header, and sees a copy of every UDP datagram for this host; a
-classic BPF filter lets only IKE through, so that ESP in UDP costs no wake-up. A per-socket bypass policy
-keeps IKE out of the SAs: without it, a message to a client in transport mode would be encrypted or blocked.
+A raw IPPROTO_UDP socket can send any UDP header, and receives a copy of every UDP datagram for this host. A
+classic BPF filter passes only IKE, so that ESP in UDP does not wake the daemon. A per-socket bypass policy
+exempts the socket from IPsec, which would otherwise encrypt or block messages to a transport mode client.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ from gossipsa.kernel.xfrm.uapi import (
 from gossipsa.kernel.xfrm.udp_header import IPPROTO_UDP, UdpHeaderError, build_datagram, read_datagram
 
 NON_ESP_MARKER = bytes(4)
-"""In front of IKE messages on port 4500 (RFC 3948 section 2.2)."""
+"""Precedes IKE messages on port 4500 (RFC 3948 section 2.2)."""
 
 _RECEIVE_BYTES = 0x10000
 _AT_ONCE_MAX = 64
-"""Messages taken before others have their turn."""
+"""How many messages to read before yielding to other tasks."""
 _BUFFER_BYTES = 4 << 20
-"""Room for the answers of some thousand clients. A socket has room for 200 by default."""
+"""Holds the responses of a few thousand clients. The default buffer holds about 200."""
 _SO_RCVBUFFORCE = 33
 _SO_ATTACH_FILTER = 26
 _IP_PKTINFO = 8
@@ -69,7 +69,7 @@ _RETURN = 0x06  # BPF_RET | BPF_K
 
 
 def ike_filter(family: int, *, ike_port: int, nat_port: int) -> tuple[Instruction, ...]:
-    """Return the filter: destination port `ike_port`, or `nat_port` and a payload that begins with zeros.
+    """Build a filter that accepts UDP to `ike_port`, and UDP to `nat_port` with a non-ESP marker.
 
     Raw IPv4 sockets see the IP header, raw IPv6 sockets do not. A load past the end drops the datagram.
     """
@@ -89,7 +89,7 @@ def ike_filter(family: int, *, ike_port: int, nat_port: int) -> tuple[Instructio
 
 
 def bypass_policy(family: int, direction: Direction) -> bytes:
-    """xfrm_userpolicy_info for a socket whose packets no policy touches."""
+    """Build the xfrm_userpolicy_info that exempts a socket from all IPsec policies."""
     selector = SELECTOR.pack(*Selector(family=family))
     return UserPolicyInfoField.layout.pack(
         *UserPolicyInfo(selector=selector, direction=direction, action=Action.ALLOW)
@@ -100,7 +100,7 @@ class IkeSockets:
     """A raw socket for each address family that this kernel has.
 
     Args:
-        received: where copies go; one that does not fit is dropped and counted.
+        received: the channel for captured messages. If it is full, the message is dropped and counted.
 
     Raises:
         KernelError: on construction, without CAP_NET_RAW or CAP_NET_ADMIN.
@@ -141,7 +141,7 @@ class IkeSockets:
         self.close()
 
     async def send(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
-        """Send an IKE message, at once unless the host has no room for it. Raises KernelError."""
+        """Send an IKE message. Waits only if the send buffer is full. Raises KernelError."""
         family = socket.AF_INET if destination.address.version == 4 else socket.AF_INET6
         raw = self._sockets.get(family)
         if raw is None:
@@ -174,7 +174,7 @@ class IkeSockets:
             ) from error
 
     async def run(self) -> None:
-        """Copy what arrives until cancelled."""
+        """Capture incoming IKE messages until cancelled."""
         async with trio.open_nursery() as nursery:
             for family, raw in self._sockets.items():
                 nursery.start_soon(self._receive, family, raw)
@@ -225,7 +225,7 @@ def decode_ipv4(packet: bytes, *, nat_port: int) -> IkeDatagram:
 def decode_ipv6(
     datagram: bytes, source: str, ancillary: list[tuple[int, int, bytes]], *, nat_port: int
 ) -> IkeDatagram:
-    """Decode what a raw IPv6 socket received: no IP header, the destination beside it.
+    """Decode what a raw IPv6 socket received: no IP header, and the destination in ancillary data.
 
     Raises:
         UdpHeaderError: as `decode_ipv4`, or no destination.
@@ -254,7 +254,7 @@ def _without_marker(payload: bytes, *, is_marked: bool) -> bytes:
 
 
 def open_raw_socket(family: int, protocol: int, program: Sequence[Instruction]) -> socket.socket | None:
-    """One that sees what passes the filter, whatever policies there are; None if the kernel lacks the family.
+    """Open a filtered raw socket that bypasses IPsec. Returns None if the kernel lacks the family.
 
     Raises:
         KernelError: without CAP_NET_RAW or CAP_NET_ADMIN.
@@ -267,7 +267,7 @@ def open_raw_socket(family: int, protocol: int, program: Sequence[Instruction]) 
         raise _to_error(error, "CAP_NET_RAW") from error
     try:
         _attach_filter(raw, program)
-        # Datagrams that came before the filter was there.
+        # Discard datagrams that arrived before the filter was attached.
         _drain(raw)
         if family == socket.AF_INET:
             level, option = socket.IPPROTO_IP, _IP_XFRM_POLICY

@@ -1,4 +1,4 @@
-"""Netlink messages: lengths, sequence numbers, attributes, refusals (include/uapi/linux/netlink.h)."""
+"""Netlink framing: messages, attributes and error responses (include/uapi/linux/netlink.h)."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ _ERRNO = struct.Struct("=i")
 
 
 class NetlinkFormatError(KernelError):
-    """The kernel sent something that is no netlink message, or not the one that was due."""
+    """The kernel sent a malformed or unexpected netlink message."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, errno=errno.EBADMSG)
 
 
 class NetlinkMessage(NamedTuple):
-    """Where a message lies in a receive buffer."""
+    """A message's header fields and its position in a receive buffer."""
 
     type: int
     flags: int
@@ -48,14 +48,14 @@ class NetlinkMessage(NamedTuple):
     start: int
     """Offset of its payload."""
     end: int
-    """Offset behind its payload."""
+    """Offset just past its payload."""
 
 
 def split_messages(buffer: bytes | bytearray | memoryview) -> Iterator[NetlinkMessage]:
     """Find the messages in a datagram.
 
     Raises:
-        NetlinkFormatError: a length does not fit.
+        NetlinkFormatError: a length field is invalid.
     """
     offset, size = 0, len(buffer)
     while offset < size:
@@ -71,10 +71,10 @@ def split_messages(buffer: bytes | bytearray | memoryview) -> Iterator[NetlinkMe
 def split_attributes(
     buffer: bytes | bytearray | memoryview, start: int, end: int
 ) -> Iterator[tuple[int, int, int]]:
-    """Find the attributes between two offsets. Yields type, start and end of the value of each.
+    """Yield the type, value start and value end of each attribute between two offsets.
 
     Raises:
-        NetlinkFormatError: a length does not fit.
+        NetlinkFormatError: a length field is invalid.
     """
     while start < end:
         if end - start < _ATTRIBUTE.size:
@@ -87,14 +87,14 @@ def split_attributes(
 
 
 class Refusal(NamedTuple):
-    """A negative answer of the kernel, before it is put into words."""
+    """An error response from the kernel."""
 
     errno: int
     text: str
-    """The kernel's own words (extended acknowledgement), empty if it has none."""
+    """The kernel's explanation (extended acknowledgement); empty if there is none."""
 
     def to_error(self, what: str) -> KernelError:
-        """Put it into words."""
+        """Convert to a KernelError whose message starts with `what`."""
         reason = os.strerror(self.errno)
         if self.text:
             reason += f" ({self.text})"
@@ -116,7 +116,7 @@ def read_answer(buffer: bytes | bytearray | memoryview, message: NetlinkMessage)
         return None
     text = ""
     attributes = message.start + _ERRNO.size + HEADER.size
-    # The failed message itself is left out (NETLINK_CAP_ACK), but for its header.
+    # With NETLINK_CAP_ACK, the response echoes only the header of the failed request.
     if message.flags & _NLM_F_ACK_TLVS and message.flags & _NLM_F_CAPPED:
         for kind, start, end in split_attributes(buffer, attributes, message.end):
             if kind == _NLMSGERR_ATTR_MSG:

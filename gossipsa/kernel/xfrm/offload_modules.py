@@ -1,4 +1,4 @@
-"""Whether this kernel has esp4_offload and esp6_offload: see segmentation.py."""
+"""Detects whether the kernel has esp4_offload and esp6_offload. See `segmentation`."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ _MODULES = Path("/sys/module")
 _SYMBOLS = Path("/proc/kallsyms")
 _BUILT_IN = Path("/lib/modules") / os.uname().release / "modules.builtin"
 _NAMES = frozenset(("esp4_offload", "esp6_offload"))
-_LATELY_S = 0.01
+_CACHE_S = 0.01
 _lately: dict[int, tuple[float, bool]] = {}
-"""By address family, until when an answer holds."""
+"""Cache by address family: the expiry time and the result."""
 
 
 def has_segmentation(family: int) -> bool:
-    """True if this kernel cuts packets up behind XFRM. A module may come at any time."""
+    """True if the kernel segments packets after XFRM. The module can be loaded at any time."""
     module = "esp4_offload" if family == AF_INET else "esp6_offload"
     return (_MODULES / module).exists() or module in built_in_modules()
 
 
 def had_segmentation(family: int) -> bool:
-    """The same, or as it was some milliseconds ago: for many SAs in a row."""
+    """Like `has_segmentation`, but cached for some milliseconds, for use on many SAs in a row."""
     now_s = time.monotonic()
     until_s, has_it = _lately.get(family, (now_s, False))
     if until_s <= now_s:
         has_it = has_segmentation(family)
-        _lately[family] = (now_s + _LATELY_S, has_it)
+        _lately[family] = (now_s + _CACHE_S, has_it)
     return has_it
 
 
 @functools.cache
 def built_in_modules() -> frozenset[str]:
-    """Which of them the kernel has without a module, which leaves no trace in /sys/module.
+    """Return the offload modules that are built into the kernel, and so absent from /sys/module.
 
     The first call may read a long file.
     """
@@ -47,7 +47,7 @@ def built_in_modules() -> frozenset[str]:
     try:
         symbols = _SYMBOLS.read_text()
     except OSError:
-        # Nobody can tell: the careful limits hold in any case.
+        # Unknown, so assume both: the stricter limits are safe either way.
         return _NAMES
     return frozenset(
         module for module in _NAMES if f" {module.removesuffix('_offload')}_gso_segment\n" in symbols

@@ -1,4 +1,4 @@
-"""Long batches that leave room for the rest of the daemon, whose heartbeats cannot wait."""
+"""Makes long loops yield to other tasks, so that the daemon's heartbeats are not delayed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _ITEMS_AT_ONCE = 128
 
 
 async def paced(items: Iterable[T]) -> AsyncIterator[T]:
-    """Go through items, and let other tasks run now and then."""
+    """Iterate over items, and yield to other tasks at regular intervals."""
     for index, item in enumerate(items, start=1):
         yield item
         if index % _ITEMS_AT_ONCE == 0:

@@ -1,9 +1,9 @@
-"""The kernel's SPD: blocks of our own, and the deletion of policies that a dead IKE daemon left.
+"""Adds and deletes gossipsa's block policies, and deletes the policies that a dead IKE daemon left.
 
-A block must come before the IKE daemon's policies and must never be equal to one, or one would replace the
-other and deleting it would take the other along. Priority 0 comes before every priority that charon computes
-or lets be configured. The selector's `user` field, which the kernel compares when it tells policies apart and
-ignores when it matches packets, holds a number that nobody else writes there.
+A block must take precedence over the IKE daemon's policies, so it has priority 0, ahead of any priority that
+charon computes or accepts. It must also differ from them, or the kernel would treat the two as one policy
+when adding or deleting. Its selector therefore has a unique value in the `user` field, which the kernel
+compares to identify policies but ignores when it matches packets.
 """
 
 from __future__ import annotations
@@ -42,10 +42,10 @@ from gossipsa.kernel.xfrm.uapi import (
 )
 
 BLOCK_USER = 0x67737061
-"""`user` of our selectors: "gspa"."""
+"""The `user` value in the selectors of blocks: "gspa"."""
 
 GUARD_USER = 0x67737067
-"""`user` of guards (see `guards`): "gspg"."""
+"""The `user` value in the selectors of guards (see `guards`): "gspg"."""
 
 _OWN_USERS = frozenset({BLOCK_USER, GUARD_USER})
 _USER = struct.Struct("=I")
@@ -55,7 +55,7 @@ _ANY: tuple[Network, ...] = (ipaddress.IPv4Network("0.0.0.0/0"), ipaddress.IPv6N
 
 
 class PolicyRecord(NamedTuple):
-    """A policy as a dump shows it, as far as it is needed to delete it."""
+    """The fields of a listed policy that are needed to delete it."""
 
     selector: Selector
     policy_index: int
@@ -63,16 +63,16 @@ class PolicyRecord(NamedTuple):
     mark: Mark | None
     interface_id: int
     is_trap: bool
-    """It names no SA: what it catches makes the IKE daemon connect (`start_action = trap`)."""
+    """True for a policy without an SA, whose traffic makes charon connect (`start_action = trap`)."""
 
 
 class Policies:
-    """Works on the SPD by way of a request socket.
+    """Changes the SPD through a request socket.
 
     Args:
-        priority: of blocks; lower numbers come first.
-        interface_ids: XFRM interface ids for which blocks hold; 0 is traffic without such an interface.
-        left: policies of ours that were there before.
+        priority: the priority of blocks. Lower numbers take precedence.
+        interface_ids: the XFRM interface IDs to which blocks apply. 0 is traffic without an interface ID.
+        left: gossipsa's policies that an earlier instance left.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class Policies:
         self._priority = priority
         self._interface_ids = dict.fromkeys(interface_ids)
         self._left_wide: dict[Network, dict[Selector, None]] = {}
-        """Blocks from anywhere that an earlier boot left: by destination, as earlier releases made them."""
+        """Leftover blocks that match any source, as older releases created them, by destination."""
         for record in left:
             if record.selector.user == BLOCK_USER:
                 self._interface_ids[record.interface_id] = None
@@ -96,16 +96,16 @@ class Policies:
 
     @property
     def interface_ids(self) -> Collection[int]:
-        """What blocks hold for."""
+        """The XFRM interface IDs to which blocks apply."""
         return self._interface_ids.keys()
 
     async def block(
         self, blocks: Sequence[OutboundBlock], *, interface_ids: Iterable[int] = ()
     ) -> tuple[Answer, ...]:
-        """Make blocks.
+        """Add block policies.
 
         Args:
-            interface_ids: further ones for which they hold from now on.
+            interface_ids: additional XFRM interface IDs, to which these and all later blocks apply.
         """
         self._interface_ids.update(dict.fromkeys(interface_ids))
         messages = [
@@ -142,13 +142,13 @@ class Policies:
         *,
         deleted: Callable[[PolicyRecord], None] = lambda _: None,
     ) -> tuple[Answer, ...]:
-        """Delete all policies but our own that let something go between these ends, in whichever direction.
+        """Delete the policies between these networks, in all directions, except gossipsa's own.
 
-        Traps stay: they belong to a daemon that lives, and without them its packets would leave unencrypted.
+        Trap policies stay. They belong to a running daemon, and without them packets would leave unencrypted.
 
         Args:
-            by_remote: see `PolicyListing`.
-            deleted: is called with each policy that is gone afterwards.
+            by_remote: the result of `PolicyListing.by_remote`.
+            deleted: called with each policy that is now gone.
         """
         records = [
             [
@@ -189,11 +189,11 @@ async def execute_groups(
     *,
     done: tuple[int, ...],
 ) -> tuple[Answer, ...]:
-    """Send the messages of each item. Its answer is the first refusal of one of them.
+    """Send each item's group of messages, and return the first error of each group.
 
     Args:
-        describe: what was to be done with an item, for the answer.
-        done: refusals that mean that there was nothing to do.
+        describe: returns the start of the error message for an item's index.
+        done: errno values that count as success, because there was nothing to do.
     """
     owners = [index for index, group in enumerate(messages) for _ in group]
     refusals = await requests.execute([message for group in messages for message in group])
@@ -218,7 +218,7 @@ def block_selectors(block: OutboundBlock) -> list[Selector]:
 def drop_selectors(
     destinations: Iterable[Network], sources: Collection[Network], *, user: int
 ) -> list[Selector]:
-    """Return selectors for what goes from some networks to others; no sources: from anywhere."""
+    """Return a selector for each pair of source and destination. No sources means any source."""
     return [
         Selector(
             destination=pack_address(destination.network_address),
@@ -235,7 +235,7 @@ def drop_selectors(
 
 
 def encode_block(selector: Selector, *, priority: int, interface_id: int) -> bytearray:
-    """NEWPOLICY: drop what goes out by this selector."""
+    """Encode the NEWPOLICY that drops outbound traffic matching a selector."""
     body = UserPolicyInfo(
         selector=SELECTOR.pack(*selector),
         priority=priority,
@@ -246,13 +246,13 @@ def encode_block(selector: Selector, *, priority: int, interface_id: int) -> byt
 
 
 def encode_unblock(selector: Selector, *, interface_id: int) -> bytearray:
-    """DELPOLICY of a block or a guard."""
+    """Encode the DELPOLICY for a block or a guard."""
     body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=Direction.OUT)
     return encode(MessageType.DELPOLICY, body, _interface(interface_id))
 
 
 def encode_delete(record: PolicyRecord) -> bytearray:
-    """DELPOLICY by index, which names this policy and no other."""
+    """Encode a DELPOLICY by index, which cannot match any other policy."""
     body = UserPolicyId(
         selector=SELECTOR.pack(*record.selector), policy_index=record.policy_index, direction=record.direction
     )
@@ -265,12 +265,12 @@ def _interface(interface_id: int) -> list[tuple[str, Any]]:
 
 
 def remote_network(record: PolicyRecord) -> Network:
-    """Return the side of a policy where the client is: the destination of what goes out."""
+    """Return the client's side of a policy: the destination if it is outbound, otherwise the source."""
     return _end(record.selector, is_destination=record.direction == Direction.OUT)
 
 
 def local_network(record: PolicyRecord) -> Network:
-    """Return the other side."""
+    """Return the gateway's side of a policy."""
     return _end(record.selector, is_destination=record.direction != Direction.OUT)
 
 
@@ -283,12 +283,12 @@ def _end(selector: Selector, *, is_destination: bool) -> Network:
 
 
 def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
-    """Decode a NEWPOLICY message of a dump. None for what is no block or guard of ours.
+    """Decode a NEWPOLICY message of a dump. Returns None unless it is gossipsa's block or guard.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
     """
-    # Nearly all are the IKE daemon's.
+    # Fast path: nearly all policies belong to the IKE daemon.
     if end - start >= SELECTOR.size and _USER.unpack_from(buffer, start + _USER_OFFSET)[0] not in _OWN_USERS:
         return None
     record = _decode_policy(buffer, start, end)
@@ -296,7 +296,7 @@ def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: i
 
 
 def decode_policy_record(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
-    """Decode a NEWPOLICY message of a dump. None for policies of sockets and for our own.
+    """Decode a NEWPOLICY message of a dump. Returns None for socket policies and gossipsa's own.
 
     Raises:
         NetlinkFormatError: truncated or malformed.

@@ -1,8 +1,8 @@
-"""The policies of others, by the network of the client that they are for.
+"""A cache of other programs' policies, indexed by the client's network.
 
-The kernel cannot be asked for those of one client, and a dead IKE daemon's clients are put back a few at a
-time. So the SPD is read once, and the kernel's events add what comes later. Policies that have gone stay in
-the listing: each is deleted by its index, which the kernel does not give to another one so soon.
+The kernel cannot list one client's policies, and a dead IKE daemon's clients are restored a few at a time. So
+the SPD is dumped once, and kernel events add newer policies. Stale entries are harmless, because policies are
+deleted by index and the kernel does not reuse an index soon.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from gossipsa.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
 from gossipsa.kernel.xfrm.uapi import Group, MessageType, UserPolicyId
 
 KEPT_S = 30.0
-"""Then the listing is let go of: it only grows, and is rarely needed."""
+"""How long the cache is kept. It only grows, and is rarely needed."""
 _EVENTS_AT_ONCE = 128
 _ADDITIONS = (MessageType.NEWPOLICY, MessageType.UPDPOLICY)
 
 
 class PolicyListing:
-    """Works on the SPD by way of a request socket.
+    """Fills the cache on demand, and discards it after `KEPT_S`.
 
     Args:
-        buffer_bytes: receive buffer for events. If they do not fit, the SPD is read anew.
+        buffer_bytes: the receive buffer for events. If it overflows, the SPD is dumped again.
     """
 
     def __init__(self, requests: RequestSocket, *, buffer_bytes: int) -> None:
@@ -36,12 +36,12 @@ class PolicyListing:
         self._buffer_bytes = buffer_bytes
         self._by_remote: dict[Network, dict[int, PolicyRecord]] = {}
         self._events: NetlinkSocket | None = None
-        """There as long as the listing is whole."""
+        """The event socket. It is open only while the cache is complete."""
         self._reading = trio.Lock()
         self._was_read = trio.Event()
 
     async def by_remote(self) -> Mapping[Network, Mapping[int, PolicyRecord]]:
-        """At least all that are there now, by index. Raises KernelError."""
+        """Return all current policies, and perhaps stale ones, by network and index. Raises KernelError."""
         async with self._reading:
             if self._events is None or not await self._catch_up(self._events):
                 await self._read()
@@ -52,7 +52,7 @@ class PolicyListing:
         self._by_remote.get(remote_network(record), {}).pop(record.policy_index, None)
 
     async def run(self) -> None:
-        """Let go of each listing after a while, until cancelled."""
+        """Discard the cache `KEPT_S` after it was filled. Runs until cancelled."""
         try:
             while True:
                 await self._was_read.wait()
@@ -66,7 +66,7 @@ class PolicyListing:
     async def _read(self) -> None:
         self._forget()
         self._was_read.set()
-        # First: a dump does not show what is added while it lasts.
+        # Subscribe first, because a dump misses policies that are added while it runs.
         events = NetlinkSocket(NETLINK_XFRM, receive_buffer_bytes=self._buffer_bytes, groups=(Group.POLICY,))
         try:
             request = encode(MessageType.GETPOLICY, UserPolicyId())
@@ -77,7 +77,7 @@ class PolicyListing:
         self._events = events
 
     async def _catch_up(self, events: NetlinkSocket) -> bool:
-        """False if events were lost."""
+        """Apply the pending events. Returns False if any were lost."""
         try:
             while True:
                 for _ in range(_EVENTS_AT_ONCE):

@@ -1,7 +1,7 @@
-"""Loads the kernel's crypto modules before they are needed.
+"""Loads the kernel's crypto modules at startup, before a takeover needs them.
 
-The first SA of a cipher makes the kernel look for modules, for seconds, while it holds the lock of the whole
-SAD. At start that hurts nobody.
+The first SA with a cipher makes the kernel search for modules, which can take seconds and locks the whole
+SAD.
 """
 
 from __future__ import annotations
@@ -39,27 +39,27 @@ COMMON_CIPHERS: tuple[Cipher, ...] = (
     (Encr.CHACHA20_POLY1305, 256, None),
 )
 
-# RFC 5737, TEST-NET-1: no policy leads there, so that the SAs are never used while they exist.
+# TEST-NET-1 (RFC 5737). No policy refers to it, so the temporary SAs are never used.
 _NOWHERE = IPv4Address("192.0.2.1")
 _SPI = 0x67737061
 _TIMEOUT_S = 30.0
 
 
 async def preload_ciphers(ciphers: Iterable[Cipher] = COMMON_CIPHERS) -> tuple[Cipher, ...]:
-    """Load the modules of some ciphers, by adding and deleting an SA of each, with ESN and without.
+    """Load the modules of these ciphers, by adding and deleting an SA for each, with and without ESN.
 
     Returns:
-        Those that this kernel does not have.
+        The ciphers that the kernel lacks.
 
     Raises:
-        KernelError: the kernel cannot be asked, or has no ESP at all.
+        KernelError: netlink failed, or the kernel has no ESP at all.
     """
-    # In a thread: the kernel does not return from send() before the modules are there.
+    # Use a thread, because send() blocks until the modules are loaded.
     return await trio.to_thread.run_sync(_preload, tuple(ciphers))
 
 
 def _preload(ciphers: tuple[Cipher, ...]) -> tuple[Cipher, ...]:
-    # It may take a while as well.
+    # Fill this cache here, since its first call can be slow too.
     built_in_modules()
     missing: dict[Cipher, None] = {}
     last_refusal: Refusal | None = None

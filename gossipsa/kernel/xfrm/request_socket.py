@@ -1,9 +1,9 @@
-"""Netlink sockets on trio: batches of requests, dumps, events.
+"""Netlink sockets for trio, with batched requests, dumps and events.
 
-A batch is many messages in one datagram, with an acknowledgement asked for on the last one only: a message
-that fails answers with its sequence number in any case, the batch goes on, and what did not fail by the time
-the last one is acknowledged is done. Sequence numbers are never used twice on a socket, so that the answer to
-a request that timed out or was cancelled cannot pass for another one.
+A batch is one datagram with many messages, of which only the last requests an acknowledgement. The kernel
+reports each failure with its sequence number and continues, so once the last message is acknowledged, all
+others without an error have succeeded. Sequence numbers are not reused on a socket, so a late response to a
+timed-out or cancelled request cannot be mistaken for another.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ _RECEIVE_BYTES = 64 * 1024
 _REQUEST_BUFFER_BYTES = 4 * 1024 * 1024
 _NOTHING = bytes(_RECEIVE_BYTES)
 _MESSAGES_AT_ONCE = 128
-"""To decode so many takes some milliseconds: then others have a turn."""
+"""How many messages to process before yielding to other tasks: some milliseconds of work."""
 
 
 class NetlinkSocket:
@@ -67,11 +67,11 @@ class NetlinkSocket:
         self._socket = trio.socket.from_stdlib_socket(self._plain)
 
     async def send(self, data: bytes | bytearray) -> None:
-        """Send one datagram. The kernel has worked on it when this returns. Raises OSError."""
+        """Send one datagram, which the kernel has processed when this returns. Raises OSError."""
         await self._socket.send(data)
 
     async def receive(self) -> memoryview:
-        """Return the next datagram of the kernel; valid until the next call.
+        """Return the kernel's next datagram. The view is valid until the next call.
 
         Raises:
             OSError: ENOBUFS if datagrams were lost.
@@ -83,7 +83,7 @@ class NetlinkSocket:
         return received
 
     def receive_nowait(self) -> memoryview | None:
-        """The same without waiting: None if nothing is there."""
+        """Like `receive`, but return None instead of waiting."""
         while True:
             address: Any
             try:
@@ -92,11 +92,11 @@ class NetlinkSocket:
                 return None
             if flags & socket.MSG_TRUNC:
                 raise NetlinkFormatError("netlink datagram is larger than the receive buffer")
-            if address[0] == 0:  # Port 0 is the kernel; anybody may send to a netlink port.
+            if address[0] == 0:  # Port 0 is the kernel. Other processes can send here too.
                 return memoryview(self._buffer)[:size]
 
     def wipe(self) -> None:
-        """Overwrite what was received: dumps of SAs hold keys."""
+        """Zero the receive buffer, because SA dumps contain keys."""
         self._buffer[:] = _NOTHING
 
     def close(self) -> None:
@@ -144,13 +144,13 @@ class RequestSocket(NetlinkSocket):
         self._timeout_s = timeout_s
         self._lock = trio.Lock()
         self._for_dumps: RequestSocket | None = None
-        """One that has read a table to its end, and can read the next."""
+        """An idle socket that has finished a dump and can be reused for the next."""
         self._next_sequence = 1
         self._taken = 0
-        """Messages either way since others had a turn."""
+        """Messages sent or received since the last yield to other tasks."""
 
     async def execute(self, messages: Sequence[bytearray]) -> list[Refusal | None]:
-        """Have requests executed in order. Returns the answer to each; never raises for a refusal."""
+        """Execute requests in order, and return a `Refusal` or None for each."""
         answers: list[Refusal | None] = [None] * len(messages)
         await self._begin()
         try:
@@ -184,7 +184,7 @@ class RequestSocket(NetlinkSocket):
     async def ask(
         self, requests: Sequence[bytearray], decode: Callable[[memoryview, int, int], T]
     ) -> list[T | Refusal]:
-        """Ask for one object each. Returns each decoded, or why it is not to be had.
+        """Send requests for one object each. Returns each decoded object, or its `Refusal`.
 
         Args:
             decode: gets a buffer and the offsets of a message's payload.
@@ -202,7 +202,7 @@ class RequestSocket(NetlinkSocket):
         return answers
 
     async def _begin(self) -> None:
-        """Take the lock. Others get no turn for that: a client may wait for a dozen such calls."""
+        """Acquire the lock without yielding if it is free: a client may wait for a dozen such calls."""
         try:
             self._lock.acquire_nowait()
         except trio.WouldBlock:
@@ -240,12 +240,12 @@ class RequestSocket(NetlinkSocket):
     async def dump(
         self, request: bytearray, decode: Callable[[memoryview, int, int], T | None], *, what: str
     ) -> list[T]:
-        """Read a whole table. What `decode` returns None for is left out.
+        """Dump a kernel table, omitting the entries for which `decode` returns None.
 
-        Each dump under way has a socket of its own: one that is cancelled half-way would keep this one busy.
+        Each running dump has its own socket, because a cancelled dump would leave a shared socket busy.
 
         Raises:
-            KernelError: the kernel refuses, does not answer, or answers were lost.
+            KernelError: the kernel refused or timed out, or responses were lost.
         """
         found: list[T] = []
         refused: Refusal | None = None
@@ -293,7 +293,7 @@ class RequestSocket(NetlinkSocket):
         self._taken += len(messages)
         return base
 
-    async def _give_turn(self) -> None:
+    async def _yield_if_due(self) -> None:
         if self._taken >= _MESSAGES_AT_ONCE:
             self._taken = 0
             await trio.lowlevel.checkpoint()
@@ -301,15 +301,15 @@ class RequestSocket(NetlinkSocket):
     async def _converse(
         self, data: bytes | bytearray, take: Callable[[memoryview, NetlinkMessage], bool]
     ) -> Refusal | None:
-        """Send, and hand over messages until `take` has what it wants. Returns why it did not get it."""
-        await self._give_turn()
+        """Send, then pass responses to `take` until it returns True. Returns a `Refusal` on failure."""
+        await self._yield_if_due()
         try:
             try:
                 self._plain.send(data)
             except BlockingIOError:
                 await self.send(data)
             while True:
-                # The kernel answers while it is asked: what it has to say is there, and nobody need wait.
+                # The kernel responds during send(), so there is normally no need to wait.
                 buffer = self.receive_nowait()
                 if buffer is None:
                     with trio.fail_after(self._timeout_s):
@@ -318,7 +318,7 @@ class RequestSocket(NetlinkSocket):
                     self._taken += 1
                     if take(buffer, message):
                         return None
-                await self._give_turn()
+                await self._yield_if_due()
         except trio.TooSlowError:
             return Refusal(
                 errno.ETIMEDOUT,
@@ -334,7 +334,7 @@ class RequestSocket(NetlinkSocket):
 
 
 def _batches(messages: Sequence[bytearray]) -> Iterator[tuple[int, int]]:
-    """Cut into batches: index of the first message, number of messages."""
+    """Split messages into batches. Yields each batch's first index and length."""
     first = size = 0
     for index, message in enumerate(messages):
         if index > first and (size + len(message) > _BATCH_BYTES_MAX or index - first >= _BATCH_MESSAGES_MAX):

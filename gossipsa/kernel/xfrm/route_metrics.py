@@ -35,5 +35,5 @@ class RouteMetrics(NamedTuple):
         return self.lowest + self.steps - metric if self.lowest < metric < self.lowest + self.steps else 0
 
     def is_of_client(self, metric: int) -> bool:
-        """Tell a client's route from a service address's route."""
+        """True if a metric belongs to a client route rather than a service address's route."""
         return metric == self.lowest or metric not in SERVICE_ADDRESS_METRICS

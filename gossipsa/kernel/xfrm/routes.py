@@ -1,4 +1,4 @@
-"""Routes to clients' virtual addresses and networks, under a routing protocol number of our own.
+"""Routes to clients' virtual IPs and networks, marked with gossipsa's routing protocol number.
 
 A routing daemon on the gateway finds them by that number and announces them.
 """
@@ -74,7 +74,7 @@ class NextHop(NamedTuple):
 
 
 class Routes:
-    """Works on one routing table by way of a request socket.
+    """Manages the client routes in one routing table.
 
     Args:
         protocol: routing protocol number that marks our routes (rtm_protocol).
@@ -178,7 +178,7 @@ class Routes:
         )
 
     async def overlaps(self, routes: Sequence[ClientRoute]) -> dict[Destination, Network]:
-        """Find what is not behind the client alone, and which of the gateway's own networks it touches.
+        """Return the unleased destinations that overlap a network of the gateway, each with that network.
 
         Raises:
             KernelError: the gateway's addresses cannot be listed.
@@ -230,7 +230,7 @@ class Routes:
             try:
                 found += await self._requests.dump(request, decode, what="cannot list routes")
             except KernelError as error:
-                # Strict dumps answer so for a table that has never been used, or no IPv6 at all.
+                # Strict dumps fail like this for a table that was never used, or without IPv6.
                 if error.errno not in (errno.ENOENT, errno.EOPNOTSUPP, errno.EAFNOSUPPORT):
                     raise
         metrics: dict[Destination, set[int]] = {}
@@ -260,7 +260,7 @@ class Routes:
         else:
             flags = NLM_F_CREATE | NLM_F_REPLACE
             attributes.append((_RTA_OIF, _NUMBER.pack(next_hop.interface_index)))
-            # A route of the other address family gets no gateway: XFRM replaces what follows from it anyway.
+            # Omit a gateway of the other address family. XFRM replaces the next hop anyway.
             gateway = next_hop.gateway
             if gateway is not None and gateway.version == address.version:
                 attributes.append((_RTA_GATEWAY, gateway.packed))
@@ -277,7 +277,7 @@ class Routes:
 def _encode(
     message_type: int, header: bytes, attributes: Sequence[tuple[int, bytes]], *, flags: int = 0
 ) -> bytearray:
-    """A request. All values of attributes are of four bytes or a multiple."""
+    """Encode a request. Each attribute value must be a multiple of four bytes long."""
     parts = [header]
     for kind, value in attributes:
         parts += (_ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind), value)
@@ -291,7 +291,7 @@ def _encode_address_dump() -> bytearray:
 
 
 def encode_lookup(address: IpAddress, *, tells_route: bool = False) -> bytearray:
-    """RTM_GETROUTE: which way do packets for `address` go, or by which route of the table?"""
+    """Encode an RTM_GETROUTE for an address's next hop, or with `tells_route` for its table entry."""
     flags = _RTM_F_FIB_MATCH if tells_route else 0
     header = _RTMSG.pack(family_of(address), address.max_prefixlen, 0, 0, 0, 0, 0, 0, flags)
     return _encode(RTM_GETROUTE, header, [(_RTA_DST, address.packed)])
@@ -313,7 +313,7 @@ def decode_next_hop(buffer: bytes | bytearray | memoryview, start: int, end: int
 
 
 def decode_default_interface(buffer: bytes | bytearray | memoryview, start: int, end: int) -> int:
-    """Decode the answer to a lookup that tells the route: where a default route leads, 0 if it is none.
+    """Decode a `tells_route` lookup. Returns the interface if a default route matched, otherwise 0.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
@@ -348,7 +348,7 @@ def decode_own_route(
 
 
 def decode_attached_network(buffer: bytes | bytearray | memoryview, start: int, end: int) -> Network | None:
-    """Decode an RTM_NEWADDR message: the network in which an address of ours is. None without one.
+    """Decode an RTM_NEWADDR message into the address's network. Returns None if it has no address.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
@@ -356,7 +356,7 @@ def decode_attached_network(buffer: bytes | bytearray | memoryview, start: int, 
     if end - start < _IFADDRMSG.size:
         raise NetlinkFormatError("address is truncated")
     _, prefix_bits, _, _, _ = _IFADDRMSG.unpack_from(buffer, start)
-    # The other end of a point-to-point link is IFA_ADDRESS, our own IFA_LOCAL: both are in it.
+    # On a point-to-point link, IFA_ADDRESS is the peer's address and IFA_LOCAL is the local one.
     for kind, value, value_end in split_attributes(buffer, start + _IFADDRMSG.size, end):
         if kind == _IFA_ADDRESS:
             return _network(bytes(buffer[value:value_end]), prefix_bits)

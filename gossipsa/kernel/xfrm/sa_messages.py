@@ -1,4 +1,4 @@
-"""Messages that change SAs."""
+"""Encodes the XFRM messages that add and change SAs."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _ATTRIBUTE_NAMES = {
 
 
 def sa_identity(sa_id: SaId) -> UserSaId:
-    """xfrm_usersa_id."""
+    """Convert an `SaId` to an xfrm_usersa_id."""
     return UserSaId(
         destination=pack_address(sa_id.destination),
         spi=sa_id.spi.to_bytes(4, "big"),
@@ -52,17 +52,17 @@ def sa_identity(sa_id: SaId) -> UserSaId:
 
 
 def encode_soft_expiry(record: SaRecord) -> bytearray:
-    """EXPIRE. What is left out of it says that the SA may be used still."""
+    """Encode a soft EXPIRE. The `hard` flag is omitted, so the SA remains usable."""
     return encode(
         MessageType.EXPIRE, record.info, [] if record.mark is None else [("XFRMA_MARK", record.mark)]
     )
 
 
 def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:
-    """NEWAE: replay state, and the packet counter along with `sent`.
+    """Encode the NEWAE that sets an SA's replay state, and its packet counter if `sent` is given.
 
     Raises:
-        KernelError: see `check_numbers`; EOPNOTSUPP for an SA whose numbers the kernel does not know.
+        KernelError: see `check_numbers` and `check_numbering`.
     """
     info = record.info
     check_numbering(record)
@@ -73,7 +73,7 @@ def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:
     else:
         attributes.append(("XFRMA_REPLAY_VAL", _replay_after(change, record.replay)))
     if change.sent is not None:
-        # The kernel takes all four fields over; a wrong add time would make the SA expire.
+        # The kernel copies all four fields, and a wrong add time would make the SA expire.
         current = LifetimeCurrent(info.current_bytes, change.sent, info.add_time_s, info.use_time_s)
         attributes.append(("XFRMA_LTIME_VAL", current))
     if record.mark is not None:
@@ -130,15 +130,15 @@ def ring_after(
     """Return the highest number received and the bitmap after a change that sets `received`.
 
     Args:
-        words, received: of the SA now.
-        window_packets: 0 for an SA that checks nothing.
+        words, received: the SA's current bitmap and highest received number.
+        window_packets: 0 for an SA without replay protection.
     """
     assert change.received is not None
     if window_packets == 0:
         return max(received, change.received), words
     used = -(-window_packets // 32)
     if received == 0 and change.window_bitmap is None and change.received >= window_packets:
-        # The usual case, a fresh SA of a taker: everything up to `received` counts as seen.
+        # The usual case, a new owner's fresh SA: all numbers up to `received` count as seen.
         full = (1 << window_packets) - 1
         ring = tuple(full >> 32 * index & _U32 for index in range(used))
     else:
@@ -147,17 +147,18 @@ def ring_after(
         )
         merged = merge_window(current, change.received, change.window_bitmap)
         received, ring = merged.top_sequence, merged.to_ring()
-    # The bitmap may be longer than the window needs; its length must stay.
+    # The kernel's bitmap may be longer than the window needs, and its length must not change.
     return max(received, change.received), ring + (0,) * (len(words) - used)
 
 
 def encode_packet_limit(change: SetPacketLimit, record: SaRecord) -> bytearray:
-    """UPDSA: of a live SA it changes lifetimes and nothing else, whatever the key.
+    """Encode the UPDSA that sets an SA's packet limits.
 
-    What it must repeat: algorithm and kind of encapsulation, whose ports it overwrites; what a lookup needs.
+    On a live SA the kernel ignores the keys and changes the lifetimes. The message must still repeat the
+    algorithms, the encapsulation (whose ports the kernel overwrites) and the fields that identify the SA.
 
     Raises:
-        KernelError: EOPNOTSUPP for an SA whose numbers the kernel does not know.
+        KernelError: see `check_numbering`.
     """
     info = limited(change, record)._replace(acquire_sequence=0)
     attributes: list[tuple[str, Any]] = [
@@ -177,13 +178,13 @@ def encode_packet_limit(change: SetPacketLimit, record: SaRecord) -> bytearray:
     if record.mark is not None:
         attributes.append(("XFRMA_MARK", record.mark))
     if record.direction is not None:
-        # Linux 6.10 and later: UPDSA wants it repeated, NEWAE refuses it.
+        # Since Linux 6.10, UPDSA must repeat the direction, while NEWAE rejects it.
         attributes.append(("XFRMA_SA_DIR", record.direction))
     return encode(MessageType.UPDSA, info, attributes)
 
 
 def encode_new_sa(sa: NewSa, *, window_packets: int, now_s: int) -> bytearray:
-    """NEWSA.
+    """Encode the NEWSA that installs an SA.
 
     Args:
         now_s: seconds since the epoch, for the time of creation.

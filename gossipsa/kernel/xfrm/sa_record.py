@@ -1,7 +1,7 @@
-"""An SA as a dump shows it, without its keys.
+"""Decodes the kernel's NEWSA messages, without their keys.
 
-Two decoders of the same message: `decode_kernel_sa` reads what is wanted of every SA every second, fast;
-`decode_sa_record` reads all that is needed to change the SA by UPDSA and NEWAE.
+`decode_kernel_sa` is the fast decoder, for the fields that are polled from every SA each second.
+`decode_sa_record` reads everything that is needed to change an SA with UPDSA or NEWAE.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _MODES: dict[int, IpsecMode] = {
     Mode.TRANSPORT: IpsecMode.TRANSPORT,
     Mode.TUNNEL: IpsecMode.TUNNEL,
     Mode.BEET: IpsecMode.BEET,
-    # Tunnel mode that fills packets up.
+    # IP-TFS is a tunnel mode with padded packets.
     _MODE_IPTFS: IpsecMode.TUNNEL,
 }
 _INFO_BYTES = UserSaInfoField.layout.size
@@ -70,11 +70,11 @@ _address = lru_cache(maxsize=1 << 16)(unpack_address)
 
 
 SEGMENT_BYTES_MIN = 512
-"""Of packets that are cut up behind XFRM, a segment carries at least so much: see segmentation.py."""
+"""The assumed minimum size of a segment, for packets that are segmented after XFRM. See `segmentation`."""
 
 
 class AlgorithmShape(NamedTuple):
-    """What a dump says of an algorithm, but for the key."""
+    """An SA's algorithm, without the key."""
 
     attribute: Attribute
     name: bytes
@@ -83,7 +83,7 @@ class AlgorithmShape(NamedTuple):
 
 
 class SaRecord(NamedTuple):
-    """All of an SA that a change of it must repeat."""
+    """The fields of an SA that a message must repeat to change it."""
 
     info: UserSaInfo
     replay: ReplayState | ReplayStateEsn
@@ -105,7 +105,7 @@ class SaRecord(NamedTuple):
 
 
 def sent_of(replay: ReplayStateEsn) -> int:
-    """oseq, 64 bits."""
+    """Return the 64-bit outbound sequence number (oseq)."""
     return replay.sent_high << 32 | replay.sent_low
 
 
@@ -117,7 +117,7 @@ def ring_of_legacy_bitmap(bitmap: int, received: int) -> int:
 
 
 def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
-    """Decode a NEWSA message of a dump. None if it is not an ESP SA, or larval: waiting for its key.
+    """Decode a NEWSA message of a dump. Returns None if the SA is not ESP, or is larval (has no key yet).
 
     Args:
         start, end: offsets of the message's payload.
@@ -173,7 +173,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
         if hard_packets != XFRM_INF:
             packet_limit = max(0, sent + hard_packets - packets)
             if hard_bytes != XFRM_INF and not is_encapsulated and had_segmentation(family):
-                # A fence: half of the numbers are left to packets, half to bytes.
+                # With segmentation, half of the remaining numbers are expressed as a byte limit.
                 packet_limit += max(0, hard_bytes - current_bytes) // SEGMENT_BYTES_MIN
         return KernelSa(
             id=SaId(int.from_bytes(spi, "big"), _address(destination, family)),
@@ -232,7 +232,7 @@ def decode_sa_record(buffer: Buffer, start: int, end: int) -> SaRecord | None:
 
 
 def decode_mark(buffer: Buffer, start: int, end: int) -> tuple[SaId, Mark] | None:
-    """Decode a NEWSA message of a dump as far as its mark. None if it has none.
+    """Decode only the ID and mark of a NEWSA message. Returns None if the SA has no mark.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
@@ -246,7 +246,7 @@ def decode_mark(buffer: Buffer, start: int, end: int) -> tuple[SaId, Mark] | Non
                 raise NetlinkFormatError("mark of an SA is truncated") from error
             return SaId(int.from_bytes(info.spi, "big"), _address(info.destination, info.family)), mark
         if kind in _REPLAYS:
-            # The kernel puts it behind the mark.
+            # The kernel puts the replay state after the mark, so there is none.
             return None
     return None
 
@@ -278,5 +278,5 @@ def _shape(kind: int, name: bytes, key_bits: int, icv_bits: int) -> AlgorithmSha
 
 
 def address_of(packed: bytes, family: int) -> IpAddress:
-    """Read an xfrm_address_t; the same objects again for the same addresses."""
+    """Decode an xfrm_address_t, with a cache of the address objects."""
     return _address(packed, family)

@@ -33,14 +33,14 @@ from gossipsa.kernel.xfrm.uapi import Mark, MessageType, UserSaId
 T = TypeVar("T", KernelSa, SaRecord, Carrier)
 
 _MARKS_LAST_S = 0.25
-"""Whoever waits for SAs asks again and again, and not each time for a listing of all."""
+"""How long a listing of marks stays valid, so that polling for SAs does not dump the SAD each time."""
 _USUAL_MARKS_MAX = 4
-_WORN_PART = 0.2
-"""Of its allowance that an SA has used when it gets a new one."""
+_RENEWAL_SHARE = 0.2
+"""The share of its allowance after which an SA's limits are renewed."""
 
 
 class SecurityAssociations:
-    """Works on the SAD by way of a request socket.
+    """Reads and changes the SAD through a request socket.
 
     Args:
         window_packets: replay window of the SAs that `add` installs.
@@ -50,28 +50,28 @@ class SecurityAssociations:
         self._requests = requests
         self._window_packets = window_packets
         self._marks: dict[SaId, Mark] = {}
-        """Of the SAs that had one when they were last listed: without it they are not found."""
+        """The marks seen in the last dump. The kernel finds a marked SA only if the request has its mark."""
         self._usual_marks: tuple[Mark, ...] = ()
-        """Those that most of them had, as all clients of one VTI do: to try them is less than a listing."""
+        """The most common marks, such as a shared VTI's. Trying them is cheaper than a dump."""
         self._marks_listed_s = -math.inf
         self._changing = trio.Lock()
-        """A message that was made from what an SA was must not overtake another change of it."""
+        """Serialises changes, because each message is built from the SA's previous state."""
         self._fences: dict[SaId, SetPacketLimit] = {}
         self.has_fences = trio.Event()
 
     async def dump(self) -> tuple[KernelSa, ...]:
-        """All ESP SAs. Raises KernelError."""
+        """Return all ESP SAs. Raises KernelError."""
         request = encode(MessageType.GETSA, UserSaId())
         sas = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs")
         return tuple(map(self._with_number_limit, sas))
 
     async def dump_records(self) -> list[SaRecord]:
-        """All ESP SAs with what is needed to change them. Raises KernelError."""
+        """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
         request = encode(MessageType.GETSA, UserSaId())
         return await self._requests.dump(request, decode_sa_record, what="cannot list SAs")
 
     async def find(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
-        """Those of these ESP SAs that are there; one with a mark never seen before, a moment later.
+        """Return the given ESP SAs that exist. One with a new mark may be missed for `_MARKS_LAST_S`.
 
         Raises:
             KernelError: the kernel does not answer.
@@ -80,7 +80,7 @@ class SecurityAssociations:
         return tuple(map(self._with_number_limit, _present(found)))
 
     async def find_carriers(self, ids: Sequence[SaId]) -> list[Carrier]:
-        """Those of these SAs that are there, with what ties them to an interface. Raises KernelError."""
+        """Return the given SAs that exist, with their marks and interface IDs. Raises KernelError."""
         return _present(await self._look_up(ids, decode_carrier))
 
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
@@ -89,7 +89,7 @@ class SecurityAssociations:
             answers = list(
                 await self._change(ids, changes, encode_numbers, "cannot set the sequence numbers of")
             )
-            # Limits that count from the numbers before would end the SA, or let it go too far.
+            # Recompute the limits. Based on the old numbers, they would stop the SA too early or too late.
             moved = {
                 index: self._fences[change.id]
                 for index, change in enumerate(changes)
@@ -121,10 +121,10 @@ class SecurityAssociations:
         return await self._change(ids, changes, encode_one, "cannot set the packet limits of")
 
     async def renew_fences(self) -> float:
-        """Give SAs back what they may still use: see segmentation.py.
+        """Recompute the limits of SAs that have used much of their allowance. See `segmentation`.
 
         Returns:
-            The largest part of its allowance that an SA had used, 1 for all of it.
+            The largest share of its allowance that any SA had used, from 0 to 1.
 
         Raises:
             KernelError: the kernel does not answer.
@@ -142,8 +142,8 @@ class SecurityAssociations:
                         del self._fences[fence.id]
                     continue
                 used.append(used_part(fence, record))
-                if used[-1] > _WORN_PART:
-                    # Of a soft limit that lies behind, the kernel has told.
+                if used[-1] > _RENEWAL_SHARE:
+                    # The kernel has already reported a soft limit that the SA has passed.
                     is_told = record.sent >= fence.soft
                     worn.append(msgspec.structs.replace(fence, soft=fence.hard) if is_told else fence)
             await self._set_packet_limits(worn)
@@ -166,7 +166,7 @@ class SecurityAssociations:
         answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
 
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
-            """Returns those that were not found."""
+            """Delete the SAs at these indexes, and return the indexes that were not found."""
             answers.messages = [
                 (index, self._request(MessageType.DELSA, ids[index], mark)) async for index in paced(indexes)
             ]
@@ -180,14 +180,14 @@ class SecurityAssociations:
         for mark in self._usual_marks:
             left = await delete_some(left, mark)
         if left:
-            # An SA with a mark is not found without it, and must not be taken for gone.
+            # A marked SA is not found without its mark, so it may still exist.
             await self._list_marks()
             await delete_some([index for index in left if ids[index] in self._marks])
         return tuple(answers.answers)
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """As the kernel itself does at a soft limit. `ExpiryMonitor` passes over it: no limit is reached."""
-        return await self._change(ids, ids, lambda _, record: encode_soft_expiry(record), "expire")
+        """Trigger a soft expiry of each SA. `ExpiryMonitor` ignores it, since no packet limit is reached."""
+        return await self._change(ids, ids, lambda _, record: encode_soft_expiry(record), "cannot expire")
 
     async def _change(
         self,
@@ -196,7 +196,7 @@ class SecurityAssociations:
         encode_change: Callable[[Any, SaRecord], bytearray],
         what: str,
     ) -> tuple[Answer, ...]:
-        """Look the SAs up, and send for each the message that `encode_change` makes of it."""
+        """Look up each SA, and send the message that `encode_change` builds from it."""
         answers = _Answers([f"{what} {describe(sa_id)}" for sa_id in ids])
         async for index, found in paced(enumerate(await self._look_up(ids, decode_sa_record))):
             if isinstance(found, Refusal):
@@ -212,10 +212,10 @@ class SecurityAssociations:
         *,
         marks_age_s: float = 0,
     ) -> list[T | Refusal]:
-        """Ask for each SA; ESRCH for those that are not there, or larval.
+        """Fetch each SA. Missing and larval SAs yield a `Refusal` with ESRCH.
 
         Args:
-            marks_age_s: how old what is known of marks may be. SAs that have one, and came later, are missed.
+            marks_age_s: the maximum age of the cached marks. A marked SA that is newer may be missed.
         """
 
         def decode_one(buffer: memoryview, start: int, end: int) -> T | Refusal:
@@ -224,7 +224,7 @@ class SecurityAssociations:
         found: dict[int, T | Refusal] = {}
 
         async def ask(indexes: Sequence[int], mark: Mark | None = None) -> list[int]:
-            """Returns those that were not found."""
+            """Fetch the SAs at these indexes, and return the indexes that were not found."""
             requests = [self._request(MessageType.GETSA, ids[index], mark) async for index in paced(indexes)]
             found.update(zip(indexes, await self._requests.ask(requests, decode_one), strict=True))
             return [index for index in indexes if _is(found[index], errno.ESRCH)]
@@ -246,7 +246,7 @@ class SecurityAssociations:
         self._marks_listed_s = time.monotonic()
 
     def _request(self, message_type: MessageType, sa_id: SaId, mark: Mark | None) -> bytearray:
-        """Without a mark, with the one that the SA was listed with."""
+        """Encode a request for an SA. `mark` defaults to the SA's mark in the last dump."""
         mark = mark or self._marks.get(sa_id)
         return encode(message_type, sa_identity(sa_id), [] if mark is None else [("XFRMA_MARK", mark)])
 
@@ -260,7 +260,7 @@ def _is(answer: object, code: int) -> bool:
 
 
 def _present(found: Sequence[T | Refusal]) -> list[T]:
-    """The SAs among answers. Raises KernelError for any other refusal than that one is not there."""
+    """Return the SAs that were found. Raises KernelError for any refusal other than ESRCH."""
     for refusal in found:
         if isinstance(refusal, Refusal) and refusal.errno != errno.ESRCH:
             raise refusal.to_error("cannot read SAs")
@@ -268,7 +268,7 @@ def _present(found: Sequence[T | Refusal]) -> list[T]:
 
 
 class _Answers:
-    """Collects the messages of a batch and the answers to its items, some of which never get a message."""
+    """Collects a batch's messages and answers. An item that fails early has an answer but no message."""
 
     def __init__(self, labels: Sequence[str]) -> None:
         self._labels = labels
@@ -293,5 +293,5 @@ class _Answers:
 
 
 def describe(sa_id: SaId) -> str:
-    """Name an SA in a message to people."""
+    """Describe an SA for an error message."""
     return f"SA {sa_id.spi:08x} to {sa_id.destination}"

@@ -1,12 +1,13 @@
-"""Packets that use many sequence numbers and count as one: what that means for limits of numbers.
+"""Computes safe limits for SAs on which one counted packet can use many sequence numbers.
 
-With the modules esp4_offload and esp6_offload, which newer kernels load by themselves, and with devices that
-encrypt, a packet of up to 64 KiB passes an SA whole and is cut up behind it: a number for each segment, and
-one packet for the limit. ESP in UDP is spared, unless a device encrypts.
+With the modules esp4_offload and esp6_offload, which newer kernels load automatically, or with a network
+device that encrypts, a packet of up to 64 KiB passes the SA whole and is segmented afterwards. Each segment
+uses a sequence number, but the packet limit counts only one packet. ESP in UDP is not affected, unless a
+device encrypts.
 
-What packets do not bound, bytes do: a packet of n bytes uses at most 1 + n / SEGMENT_BYTES_MIN numbers. So
-half of the numbers that are left become a limit of packets, half one of bytes. Both are used up before
-the numbers are, and are set anew from time to time; if nobody does that, the SA ends early and never late.
+A packet of n bytes uses at most 1 + n / SEGMENT_BYTES_MIN numbers. Half of the remaining numbers therefore
+become a packet limit, and the other half a byte limit. These limits run out before the numbers do, so
+`fence_renewal` renews them periodically. Without renewal the SA ends early, but never late.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from gossipsa.kernel.xfrm.sa_record import SEGMENT_BYTES_MIN, SaRecord
 from gossipsa.kernel.xfrm.uapi import XFRM_INF, UserSaInfo
 
 _PACKET_NUMBERS_MAX = 1024
-"""Numbers that the last packet may use, which is still sent if a single byte is left: 512 KiB (BIG TCP)."""
+"""Reserve for the last packet, which is sent even if only one byte is left: up to 512 KiB with BIG TCP."""
 
 _OFFLOAD_PACKET = 4  # XFRM_OFFLOAD_PACKET
 
@@ -33,7 +34,7 @@ def may_segment(record: SaRecord) -> bool:
 
 
 def check_numbering(record: SaRecord) -> None:
-    """Refuse an SA whose numbers the kernel does not know.
+    """Refuse an SA with packet offload, whose sequence numbers the kernel does not know.
 
     Raises:
         KernelError: EOPNOTSUPP.
@@ -47,10 +48,10 @@ def check_numbering(record: SaRecord) -> None:
 
 
 def limited(change: SetPacketLimit, record: SaRecord) -> UserSaInfo:
-    """Return the SA's lifetimes with limits that end it at the number `change.hard`.
+    """Return the SA's info with lifetimes that stop it at sequence number `change.hard`.
 
-    They count from what was counted when the SA was read, so that it does not matter what is sent before they
-    are set.
+    The limits are relative to the counters in `record`, so they stay correct if the SA sends more packets
+    before they are set.
 
     Raises:
         KernelError: see `check_numbering`.
@@ -82,7 +83,7 @@ def limited(change: SetPacketLimit, record: SaRecord) -> UserSaInfo:
 
 
 def used_part(fence: SetPacketLimit, record: SaRecord) -> float:
-    """Return how much an SA has used of what it would get if its limits were set anew: 0 to 1."""
+    """Return the used share, from 0 to 1, of the allowance that renewing the SA's limits would give."""
     info = record.info
     whole = max(0, fence.hard - record.sent - _PACKET_NUMBERS_MAX) // 2
     if whole == 0:

@@ -1,6 +1,6 @@
-"""Interfaces of route-based gateways: what is routed into them goes by the SAs that belong to them.
+"""Finds the XFRM interface or VTI to which an SA belongs, on route-based gateways.
 
-An XFRM interface has the SAs with its id (if_id of strongSwan), a VTI those with its key as their mark.
+An XFRM interface uses the SAs with its ID (strongSwan's if_id). A VTI uses those whose mark is its key.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _KINDS = (b"xfrm\0", b"vti\0", b"vti6\0")
 
 
 class Carrier(NamedTuple):
-    """An outbound SA, as far as it tells what finds it."""
+    """The fields of an outbound SA that tie it to an interface."""
 
     id: SaId
     source: IpAddress
@@ -61,17 +61,17 @@ class TunnelInterface(NamedTuple):
     """ifindex."""
     is_up: bool
     interface_id: int = 0
-    """Of an XFRM interface; 0 for a VTI."""
+    """An XFRM interface's ID; 0 for a VTI."""
     version: int = 0
-    """IP version outside, of a VTI."""
+    """A VTI's outer IP version."""
     key: int = 0
-    """The mark that a VTI gives to what it sends."""
+    """The mark that a VTI sets on outbound packets."""
     local: IpAddress | None = None
     remote: IpAddress | None = None
-    """Ends that the SAs of a VTI must have; None for any."""
+    """With `local`, the endpoints that a VTI's SAs must have. None matches any."""
 
     def has(self, carrier: Carrier) -> bool:
-        """True if what goes into the interface is sealed by that SA."""
+        """True if the SA encrypts traffic that is routed into this interface."""
         if carrier.interface_id or self.interface_id:
             return self.interface_id == carrier.interface_id
         mark = carrier.mark
@@ -85,16 +85,16 @@ class TunnelInterface(NamedTuple):
 
 
 class NoInterfaceError(Exception):
-    """There is no one interface into which a route for some SAs could lead."""
+    """The SAs of a route do not have exactly one usable interface."""
 
 
 def interface_for(
     carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface]
 ) -> TunnelInterface | None:
-    """Find where packets for some SAs must be routed. None if any route will do: policies find them.
+    """Return the interface into which traffic for these SAs must be routed; None if they are policy-based.
 
     Raises:
-        NoInterfaceError: it is not there, or down, or there are several.
+        NoInterfaceError: the interface is missing or down, or the SAs belong to several.
     """
     found: dict[TunnelInterface | None, None] = {}
     for carrier in carriers:
@@ -114,7 +114,7 @@ def interface_for(
 
 
 async def dump_tunnel_interfaces(route: RequestSocket) -> list[TunnelInterface]:
-    """All XFRM interfaces and VTIs. Raises KernelError."""
+    """Return all XFRM interfaces and VTIs. Raises KernelError."""
     attribute = struct.pack("=HHI", 8, _IFLA_EXT_MASK, _RTEXT_FILTER_SKIP_STATS)
     body = _IFINFOMSG.pack(0, 0, 0, 0, 0) + attribute
     request = bytearray(HEADER.pack(HEADER.size + len(body), _RTM_GETLINK, NLM_F_REQUEST, 0, 0) + body)
@@ -124,12 +124,12 @@ async def dump_tunnel_interfaces(route: RequestSocket) -> list[TunnelInterface]:
 def decode_tunnel_interface(
     buffer: bytes | bytearray | memoryview, start: int, end: int
 ) -> TunnelInterface | None:
-    """Decode an RTM_NEWLINK message. None if it is any other interface.
+    """Decode an RTM_NEWLINK message. Returns None unless it is an XFRM interface or a VTI.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
     """
-    # There may be thousands of others, with some 50 attributes each.
+    # Skip other interfaces cheaply: there may be thousands, with some 50 attributes each.
     message = bytes(buffer[start:end])
     if not any(kind in message for kind in _KINDS):
         return None
@@ -143,7 +143,7 @@ def decode_tunnel_interface(
         of_kind = _attributes(data, 0, len(data))
         name = attributes.get(_IFLA_IFNAME, b"").rstrip(b"\0").decode("utf-8", "replace")
         if kind == _XFRM:
-            # One without an id takes it from routes, each packet another: we make no such routes.
+            # An interface without an ID takes it from each packet's route. gossipsa adds no such routes.
             (interface_id,) = struct.unpack("=I", of_kind.get(_IFLA_XFRM_IF_ID, bytes(4)))
             is_up = bool(flags & _IFF_UP)
             return TunnelInterface(name, index, is_up, interface_id) if interface_id else None

@@ -1,8 +1,8 @@
-"""Numbers and structures of the kernel's XFRM interface: include/uapi/linux/xfrm.h.
+"""Constants and structures of the kernel's XFRM interface (include/uapi/linux/xfrm.h).
 
-A structure is a NamedTuple with the header's fields in order, and beside it a field class through which
-pyroute2's messages pack it. Addresses are 16 bytes, IPv4 in the first four. SPIs and ports are bytes in
-network order; all else is in the machine's order.
+Each structure is a NamedTuple with the header's fields in order, and has a field class through which
+pyroute2's messages pack it. Addresses are 16 bytes, with IPv4 in the first four. SPIs and ports are bytes in
+network order. Everything else is in host order.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class MessageType(IntEnum):
 
 
 class Attribute(IntEnum):
-    """XFRMA_*: those that gossipsa reads or writes."""
+    """The XFRMA_* attributes that gossipsa reads or writes."""
 
     ALG_CRYPT = 2
     ENCAP = 4
@@ -106,14 +106,14 @@ class Selector(NamedTuple):
     protocol: int = 0
     interface_index: int = 0
     user: int = 0
-    """Compared when policies are told apart, never when packets are matched."""
+    """The kernel compares this to identify a policy, but ignores it when matching packets."""
 
 
 SELECTOR = struct.Struct("=16s16s2s2s2s2sHBBB3xiI")
 
 
 class UserSaInfo(NamedTuple):
-    """xfrm_usersa_info, its nested structures laid flat."""
+    """xfrm_usersa_info, with its nested structures flattened."""
 
     selector: bytes = bytes(SELECTOR.size)
     destination: bytes = bytes(16)
@@ -153,7 +153,7 @@ class UserSaId(NamedTuple):
 
 
 class AeventId(NamedTuple):
-    """xfrm_aevent_id, its xfrm_usersa_id laid flat."""
+    """xfrm_aevent_id, with its xfrm_usersa_id flattened."""
 
     destination: bytes = bytes(16)
     spi: bytes = bytes(4)
@@ -165,7 +165,7 @@ class AeventId(NamedTuple):
 
 
 class UserPolicyInfo(NamedTuple):
-    """xfrm_userpolicy_info, its lifetimes laid flat."""
+    """xfrm_userpolicy_info, with its lifetimes flattened."""
 
     selector: bytes = bytes(SELECTOR.size)
     soft_bytes: int = XFRM_INF
@@ -197,7 +197,7 @@ class UserPolicyId(NamedTuple):
 
 
 class UserTemplate(NamedTuple):
-    """xfrm_user_tmpl, its xfrm_id laid flat."""
+    """xfrm_user_tmpl, with its xfrm_id flattened."""
 
     destination: bytes = bytes(16)
     spi: bytes = bytes(4)
@@ -258,7 +258,7 @@ class Mark(NamedTuple):
 
 
 class Algorithm(NamedTuple):
-    """xfrm_algo, xfrm_algo_auth or xfrm_algo_aead: printed without its key."""
+    """xfrm_algo, xfrm_algo_auth or xfrm_algo_aead. Its repr hides the key."""
 
     name: bytes
     key: bytes
@@ -269,20 +269,20 @@ class Algorithm(NamedTuple):
 
 
 class StructField:
-    """A structure of fixed size, as pyroute2's messages ask for it."""
+    """Packs a fixed-size structure, with the field interface that pyroute2's messages expect."""
 
     layout: ClassVar[struct.Struct]
     value_type: ClassVar[Callable[..., Any]]
 
     @classmethod
     def encode_into(cls, data: bytearray, offset: int, value: tuple[Any, ...]) -> int:
-        """Append `value` to `data`, whose length is `offset`. Returns the offset behind it."""
+        """Append `value` to `data`, whose length is `offset`. Returns the offset after it."""
         data.extend(cls.layout.pack(*value))
         return offset + cls.layout.size
 
     @classmethod
     def decode_from(cls, data: bytes, offset: int) -> tuple[Any, int]:
-        """Return the value at `offset`, and the offset behind it. Raises struct.error."""
+        """Return the value at `offset`, and the offset after it. Raises struct.error."""
         return cls.value_type(*cls.layout.unpack_from(data, offset)), offset + cls.layout.size
 
 
@@ -340,7 +340,7 @@ class MarkField(StructField):
 
 
 class ReplayStateEsnField(StructField):
-    """The bitmap follows the structure."""
+    """Packs xfrm_replay_state_esn, which is followed by its bitmap."""
 
     layout = struct.Struct("=6I")
 
@@ -360,12 +360,12 @@ class ReplayStateEsnField(StructField):
 
 
 class _AlgorithmField(StructField):
-    """The key follows the structure, its length in bits."""
+    """Packs an algorithm structure, which has the key's length in bits and is followed by the key."""
 
     @classmethod
     def encode_into(cls, data: bytearray, offset: int, value: tuple[Any, ...]) -> int:
         name, key, icv_bits = value
-        # xfrm_algo is the one without a length of the ICV.
+        # xfrm_algo has no field for the ICV length.
         sizes = (len(key) * 8, icv_bits) if cls.layout.size > ALGORITHM_NAME_BYTES + 4 else (len(key) * 8,)
         data.extend(cls.layout.pack(name, *sizes))
         data.extend(key)
@@ -393,7 +393,7 @@ def family_of(address: IpAddress) -> int:
 
 
 def pack_address(address: IpAddress) -> bytes:
-    """xfrm_address_t."""
+    """Encode an address as an xfrm_address_t."""
     return address.packed.ljust(16, b"\0")
 
 

@@ -1,4 +1,4 @@
-"""UDP headers built and read by hand, for raw sockets (RFC 768)."""
+"""Builds and parses UDP headers for raw sockets (RFC 768)."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ _DATAGRAM_BYTES_MAX = 0xFFFF
 
 
 class UdpHeaderError(PeerError):
-    """A datagram that is no UDP datagram."""
+    """A received UDP datagram is malformed."""
 
 
 def build_datagram(source: Endpoint, destination: Endpoint, payload: bytes) -> bytes:
-    """Return header and payload, with its checksum.
+    """Return a UDP datagram: the header, with its checksum, and the payload.
 
     Raises:
         ValueError: too long, or addresses of different families.
@@ -29,13 +29,13 @@ def build_datagram(source: Endpoint, destination: Endpoint, payload: bytes) -> b
             "cannot build a UDP datagram: the payload is too long, or the address families differ"
         )
     blank = _HEADER.pack(source.port, destination.port, length, 0) + payload
-    # RFC 768: a sum of zero is sent as ones, for zero means none; RFC 8200 section 8.1 alike.
+    # A checksum of zero means none, so it is sent as all ones (RFC 768, RFC 8200 section 8.1).
     checksum = _checksum(source.address, destination.address, blank) or 0xFFFF
     return _HEADER.pack(source.port, destination.port, length, checksum) + payload
 
 
 def read_datagram(datagram: bytes) -> tuple[int, int, bytes]:
-    """Return source port, destination port and payload. The checksum is not looked at.
+    """Return source port, destination port and payload. The checksum is not verified.
 
     Raises:
         UdpHeaderError: truncated.
