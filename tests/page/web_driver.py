@@ -81,8 +81,11 @@ def browser() -> Iterator[Browser]:
         assert driver.stdout is not None
         port = next(found[1] for line in driver.stdout if (found := re.search(r"on port (\d+)\.$", line)))
         opened = Browser(int(port))
-        yield opened
-        opened.close()
+        try:
+            yield opened
+        finally:
+            # Chromium outlives its driver unless the session is closed.
+            opened.close()
     finally:
         driver.terminate()
         driver.wait()
