@@ -88,6 +88,7 @@ class SimulatedPlayground:
         now_ns = host.host_clock.now_ns
         match op:
             case "members":
+                inspection.keep_rehearsal(_first(inspection.rehearse(inspection.name)))
                 return host.process.status()
             case "unserved":
                 return _first(inspection.unserved())
