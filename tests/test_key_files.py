@@ -74,7 +74,7 @@ def test_identity_and_trust_list_are_read_as_they_are_written(tmp_path: Path) ->
     identity, file = identity_of("a"), tmp_path / "file"
     file.write_text(to_text(TextKind.IDENTITY, encode(identity)) + "\n")
     assert read_identity(file) == identity
-    with pytest.raises(ConfigurationError, match="is a mesh identity .*, not a trust list"):
+    with pytest.raises(ConfigurationError, match=r"is a mesh identity .*, not a trust list"):
         read_trust_list(file)
     file.write_bytes(trust_list_text(encode(TRUST)))
     assert read_trust_list(file) == TRUST
