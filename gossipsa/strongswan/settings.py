@@ -11,11 +11,11 @@ from gossipsa.setting_checks import SettingError, check_range
 from gossipsa.strongswan.segments import SEGMENTS_MAX
 
 HA_PORT = 4510
-"""Fixed in charon."""
+"""Hard-coded in charon."""
 HA_LOCAL = Endpoint(address=IPv4Address("127.0.0.1"), port=HA_PORT)
 HA_REMOTE = Endpoint(address=IPv4Address("127.0.0.2"), port=HA_PORT)
 IKE_SA_TABLE_SIZE = 4_096
-"""What is advised for charon.ikesa_table_size."""
+"""The recommended value of charon.ikesa_table_size."""
 POOL_FALLBACK_S = 20
 """How long after its start charon opens the pools of the ha plugin by itself."""
 POLICY_HASHING = """\

@@ -1,4 +1,4 @@
-"""The running kernel as gossipsa's `Kernel`."""
+"""Implements the `Kernel` interface on Linux, by combining the other modules of this package."""
 
 from __future__ import annotations
 
@@ -47,8 +47,10 @@ from gossipsa.kernel.xfrm.uapi import MessageType, UserPolicyId
 from gossipsa.setting_checks import SettingError, broken_rule, check_range
 
 _INTERFACE_IDS_FOUND_MAX = 64
-"""Each block is a policy for each of them. Where every client has an interface of its own, one that comes has
-none yet."""
+"""The most XFRM interfaces for which to add block policies, since each one multiplies their number.
+
+On gateways with one interface per client, an arriving client has none yet.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -126,7 +128,7 @@ class XfrmKernel:
     """Implements `gossipsa.kernel.backend.Kernel`; get it from `open_xfrm_kernel`.
 
     Attributes:
-        counters: what could not be passed on.
+        counters: lost events and other failures, for metrics.
         departure_routes: the guards of clients that have moved away.
     """
 
