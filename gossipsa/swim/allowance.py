@@ -1,4 +1,4 @@
-"""Token buckets: how much one sender may ask of us, and how often we do what costs others."""
+"""Token buckets, which limit the requests accepted from a sender and the rate of our own requests."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from gossipsa.swim.settings import SECOND_NS
 
 
 class Allowance:
-    """Starts full, refills evenly, and grants nothing beyond its content."""
+    """A token bucket that starts full and refills at a constant rate, up to `burst`."""
 
     __slots__ = ("_burst", "_filled_ns", "_level_ns", "_token_ns")
 
@@ -18,7 +18,7 @@ class Allowance:
         self._filled_ns: int | None = None
 
     def take(self, wanted: int, now_ns: int) -> int:
-        """Use up to `wanted` tokens and return how many were granted; `now_ns` never goes back."""
+        """Take up to `wanted` tokens and return how many were granted. `now_ns` must not decrease."""
         if self._filled_ns is not None:
             self._level_ns = min(self._level_ns + now_ns - self._filled_ns, self._burst * self._token_ns)
         self._filled_ns = now_ns
@@ -27,12 +27,12 @@ class Allowance:
         return granted
 
     def give_back(self, count: int) -> None:
-        """Return tokens that were granted just now, and not used."""
+        """Return tokens that were just granted but not used."""
         self._level_ns = min(self._level_ns + count * self._token_ns, self._burst * self._token_ns)
 
 
 class SenderAllowances:
-    """One allowance for each sender; of too many senders the first one starts afresh."""
+    """One token bucket per sender. Beyond `senders_max`, the oldest bucket is discarded."""
 
     def __init__(self, *, per_second: int, burst: int, senders_max: int) -> None:
         self._per_second = per_second
@@ -50,7 +50,7 @@ class SenderAllowances:
         return allowance.take(wanted, now_ns)
 
     def give_back(self, sender: GatewayName, count: int) -> None:
-        """Return tokens that were granted to a sender just now, and not used."""
+        """Return tokens that were just granted to a sender but not used."""
         allowance = self._allowances.get(sender)
         if allowance is not None:
             allowance.give_back(count)

@@ -1,14 +1,13 @@
-"""How members find out what the news missed: they compare fingerprints, and tell each other what differs.
+"""Anti-entropy: members compare their member tables to recover updates that gossip missed.
 
-Equal tables are found equal by one small packet. Members fall into buckets by a hash of their names; the
-fingerprint of a bucket is the sum of the hashes of what is believed of its members. A change costs one hash,
-however many members there are. Only the buckets whose fingerprints differ are listed, as versions; only the
-claims that one side lacks or has an older version of travel. The hashes need no secret: what a member says of
-itself counts only from itself, so that by crafting claims that collide it would hide nothing but its own
-news.
+Members are assigned to buckets by a hash of their names. A bucket's fingerprint is the sum of the hashes of
+its entries, so a change costs one hash whatever the mesh size, and one small packet shows that two tables are
+equal. For buckets that differ, the peer lists its versions. Only missing or outdated updates are then
+transferred. The hashes are unkeyed: a member's data needs its own signature, so by crafting a collision a
+member could only hide its own updates.
 
-We compare soon after a change, ever more rarely while nothing changes (`ExchangeBeat`). What others ask of us
-counts against their rate; what is too much is refused, and they ask somebody else.
+Comparisons run soon after a change and back off while nothing changes (`ExchangeBeat`). Requests count
+against the sender's rate limit. A sender whose request is refused asks another member.
 """
 
 from __future__ import annotations
@@ -42,8 +41,8 @@ if TYPE_CHECKING:
     from gossipsa.swim.node import Node
 
 VERDICTS_MAX = 32
-"""Verdicts about members that the other side takes for alive, exchanged at one time: these members are called
-by everybody who hears of it, and refute."""
+"""Maximum number of verdicts per comparison about members that the other side considers alive. Each such
+verdict makes its receivers probe the member, which then has to refute it."""
 
 _MASK = (1 << (8 * FINGERPRINT_BYTES)) - 1
 
@@ -55,14 +54,14 @@ class _Entry(msgspec.Struct, frozen=True):
 
 
 class TableDigest:
-    """The versions of all members, ourselves included, by bucket."""
+    """The versions of all members, including the local one, grouped into buckets."""
 
     def __init__(self) -> None:
         self._buckets: list[dict[int, _Entry]] = [{} for _ in range(DIGEST_BUCKETS)]
         self._sums = [0] * DIGEST_BUCKETS
 
     def set(self, name: GatewayName, boot: BootId, incarnation: int, state: MemberState) -> None:
-        """This is believed of a member now. Suspicions come and go, and count as life."""
+        """Record a member's current version. SUSPECT counts as ALIVE, because suspicions are transient."""
         tag = tag_of(name)
         settled = MemberState.ALIVE if state.live else state
         version = Version(tag=tag, boot=boot[:BOOT_TAG_BYTES], incarnation=incarnation, state=settled)
@@ -75,18 +74,17 @@ class TableDigest:
         self._add(tag, fingerprint)
 
     def discard(self, name: GatewayName) -> None:
-        """A member was forgotten."""
         tag = tag_of(name)
         entry = self._buckets[tag % DIGEST_BUCKETS].pop(tag, None)
         if entry is not None:
             self._add(tag, -entry.fingerprint)
 
     def fingerprints(self) -> bytes:
-        """FINGERPRINT_BYTES for each bucket."""
+        """Return the fingerprints of all buckets, concatenated, FINGERPRINT_BYTES each."""
         return b"".join(total.to_bytes(FINGERPRINT_BYTES, "big") for total in self._sums)
 
     def differing(self, theirs: bytes) -> tuple[int, ...]:
-        """Buckets whose fingerprints are not ours."""
+        """Return the buckets whose fingerprints in `theirs` differ from ours."""
         ours = self.fingerprints()
         return tuple(
             bucket for bucket in range(DIGEST_BUCKETS) if _part(ours, bucket) != _part(theirs, bucket)
@@ -97,7 +95,7 @@ class TableDigest:
         return tuple(entry.version for bucket in buckets for entry in self._buckets[bucket].values())
 
     def names(self, tags: Iterable[int]) -> tuple[GatewayName, ...]:
-        """The members of these tags, as far as they are known here."""
+        """Return the names for these tags, skipping unknown tags."""
         found = (self._buckets[tag % DIGEST_BUCKETS].get(tag) for tag in tags)
         return tuple(entry.name for entry in found if entry is not None)
 
@@ -108,10 +106,10 @@ class TableDigest:
         *,
         about_us: Callable[[GatewayName], bool],
     ) -> Difference:
-        """What to send and what to ask for, given all that somebody has in some buckets.
+        """Work out what to send and what to request, given all of a peer's versions in `buckets`.
 
         Args:
-            about_us: true for our own name: what is said of ourselves is always asked for.
+            about_us: returns True for our own name. Verdicts about us are always requested.
         """
         difference = Difference()
         seen: set[int] = set()
@@ -134,14 +132,14 @@ class TableDigest:
 
 
 class Difference(msgspec.Struct):
-    """Between what we believe and what somebody else believes."""
+    """The result of comparing our member table with a peer's."""
 
     lacking: list[GatewayName] = msgspec.field(default_factory=list)
-    """Members of whom they lack what we know."""
+    """Members for which the peer lacks our version."""
     wanted: list[int] = msgspec.field(default_factory=list)
-    """Tags of members of whom we lack what they know."""
+    """Tags of the members for which we lack the peer's version."""
     returned: list[GatewayName] = msgspec.field(default_factory=list)
-    """Members that they take for alive in the very incarnation that we hold for failed."""
+    """Members that the peer considers alive in the incarnation that we have recorded as failed."""
     verdicts_sent: int = 0
     verdicts_wanted: int = 0
 
@@ -161,7 +159,8 @@ def _weigh(entry: _Entry, theirs: Version, difference: Difference, *, about_us: 
         if difference.verdicts_wanted <= VERDICTS_MAX or about_us:
             difference.wanted.append(theirs.tag)
         return
-    # Of two boots with one incarnation the whole boot ids decide, which are not here: exchange both.
+    # Between two instances with the same incarnation, the full instance IDs decide. A version has only a
+    # prefix of the ID, so exchange both updates.
     if ours.incarnation >= theirs.incarnation:
         difference.lacking.append(entry.name)
     if ours.incarnation <= theirs.incarnation:
@@ -170,7 +169,7 @@ def _weigh(entry: _Entry, theirs: Version, difference: Difference, *, about_us: 
 
 @lru_cache(maxsize=1 << 14)
 def tag_of(name: GatewayName) -> int:
-    """A name as it stands in versions: 64 bits of its hash."""
+    """Return the 64-bit hash that represents a member's name in a `Version`."""
     return _hash(name.encode(), b"member")
 
 
@@ -188,14 +187,14 @@ def _part(fingerprints: bytes, bucket: int) -> bytes:
 
 
 ASKED_MAX = 64
-"""Comparisons whose answers are awaited."""
+"""Maximum number of comparisons that await a reply."""
 
 
 class ExchangeBeat:
-    """The beat of comparisons, and whom we asked for one.
+    """Schedules comparisons and tracks the outstanding requests.
 
-    Whoever learns of a change compares itself with others soon: so those whom the news missed are found by
-    many, wherever they are. Each comparison doubles the time to the next, up to the interval.
+    Every member that learns of a change compares tables soon, which quickly finds the members that gossip
+    missed. Each comparison doubles the delay to the next, up to `exchange_interval_ns`.
     """
 
     def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
@@ -207,19 +206,19 @@ class ExchangeBeat:
         self._sequence = 0
 
     def begin(self, *, now_ns: int) -> None:
-        """Start the beat."""
+        """Schedule the first comparison."""
         self._schedule(now_ns)
 
     def next_deadline_ns(self) -> int:
         return self._due_ns
 
     def hurry(self, *, now_ns: int) -> None:
-        """Something changed, or was found to differ."""
+        """Reset the backoff after a change, so that the next comparison runs soon."""
         self._wait_ns = self._settings.exchange_soon_ns
         self._due_ns = min(self._due_ns, now_ns + self._jittered(self._wait_ns))
 
     def due(self, *, now_ns: int) -> bool:
-        """True if it is time to compare."""
+        """Return True if a comparison is due, and schedule the next one."""
         if now_ns < self._due_ns:
             return False
         self._wait_ns = min(2 * self._wait_ns, self._settings.exchange_interval_ns)
@@ -227,7 +226,7 @@ class ExchangeBeat:
         return True
 
     def ask(self, name: GatewayName) -> int:
-        """The sequence of a new comparison with this member."""
+        """Register a request to this member and return its sequence number."""
         self._sequence = (self._sequence + 1) % (1 << 32)
         if len(self._asked) >= ASKED_MAX:
             del self._asked[next(iter(self._asked))]
@@ -235,7 +234,7 @@ class ExchangeBeat:
         return self._sequence
 
     def answered(self, name: GatewayName, sequence: int) -> bool:
-        """True for the first answer to a comparison that we asked of this member."""
+        """Return True for the first reply to a request that we sent to this member."""
         if self._asked.get(sequence) != name:
             return False
         del self._asked[sequence]
@@ -250,18 +249,18 @@ class ExchangeBeat:
 
 EXCHANGES_PER_SECOND = 4
 EXCHANGES_BURST = 8
-"""Comparisons out of turn: with strangers, and with members that return."""
+"""Rate limit for unscheduled comparisons, with unknown members and with members that return."""
 STATES_PER_SECOND = 16
 STATES_BURST = 64
-"""Full states sent to newcomers; those who are refused ask somebody else."""
+"""Rate limit for sending the full member list. A joining member that is refused asks another seed."""
 VERSIONS_AN_UPDATE = 8
-"""Versions that cost a sender as much of its rate as one update."""
+"""Number of versions that count as one update against a sender's rate limit."""
 FETCHES_PER_SECOND = 64
-"""Members' words asked for because they are accused in later ones than we know."""
+"""Rate limit for fetching a member's data after an accusation about a newer incarnation than we know."""
 
 
 class AntiEntropy:
-    """Compares what we know with what others know, and answers those who compare themselves with us."""
+    """Starts comparisons of the member table, and answers those of other members."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -272,18 +271,19 @@ class AntiEntropy:
         self._fetches = Allowance(per_second=FETCHES_PER_SECOND, burst=FETCHES_PER_SECOND)
 
     def begin(self, *, now_ns: int) -> None:
-        """Start the beat of comparisons."""
+        """Schedule the first comparison."""
         self._beat.begin(now_ns=now_ns)
 
     def hurry(self, *, now_ns: int) -> None:
-        """Something changed: compare soon."""
+        """Bring the next comparison forward after a change."""
         self._beat.hurry(now_ns=now_ns)
 
     def next_deadline_ns(self) -> int:
         return self._beat.next_deadline_ns()
 
     def compare_in_turn(self, *, now_ns: int) -> None:
-        """Compare with those whose turn it is, if it is time."""
+        """If a comparison is due, drop expired members and compare with the next member in the
+        round robin."""
         if not self._beat.due(now_ns=now_ns):
             return
         self._members.forget(now_ns=now_ns)
@@ -291,18 +291,18 @@ class AntiEntropy:
             self._request_digest(name)
 
     def compare(self, name: GatewayName, *, now_ns: int) -> None:
-        """Compare with this one out of turn, at a bounded rate."""
+        """Start an unscheduled comparison with this member, subject to a rate limit."""
         if self._exchanges.take(1, now_ns):
             self._node.outbox.tell(name, self._node.own.update())
             self._request_digest(name)
 
     def fetch(self, member: GatewayName, teller: GatewayName, *, now_ns: int) -> None:
-        """Ask for a member's own words, which whoever tells of it should know; at a bounded rate."""
+        """Request a member's signed data from `teller`, which mentioned it. Subject to a rate limit."""
         if self._fetches.take(1, now_ns):
             self._node.outbox.send_apart(teller, Fetch(tags=(tag_of(member),)))
 
     def handle_state_request(self, sender: GatewayName, request: StateRequest, *, now_ns: int) -> None:
-        """A newcomer asks for all we know."""
+        """Send the full member list to a joining member."""
         wanted = 1 + len(self._members)
         if not self._allowed(sender, wanted, now_ns) or not self._states.take(1, now_ns):
             self._refuse(sender)
@@ -311,20 +311,20 @@ class AntiEntropy:
         self._node.outbox.reply_state(sender, request.sequence, state, over_stream=request.over_stream)
 
     def handle_digest_request(self, sender: GatewayName, request: DigestRequest, *, now_ns: int) -> None:
-        """Say in which buckets we differ, and what versions we know there."""
+        """Reply with the buckets that differ and our versions in them."""
         digest = self._own_digest()
         buckets = digest.differing(request.fingerprints)
         versions = digest.versions(buckets)
         if not self._allowed(sender, 1 + len(versions) // VERSIONS_AN_UPDATE, now_ns):
             self._refuse(sender)
             return
-        # Whoever differs from us may not know us.
+        # A peer whose table differs may not know us, so include our own update.
         us = (self._node.own.update(),) if buckets else ()
         reply = DigestReply(sequence=request.sequence, buckets=buckets, versions=versions)
         self._node.outbox.send_apart(sender, reply, *us)
 
     def handle_digest_reply(self, sender: GatewayName, reply: DigestReply, *, now_ns: int) -> None:
-        """Tell what the other one lacks, and ask for what we lack."""
+        """Send the updates that the peer lacks, and request those that we lack."""
         if not self._beat.answered(sender, reply.sequence) or not reply.buckets:
             return
         difference = self._own_digest().compare(
@@ -337,7 +337,7 @@ class AntiEntropy:
             self._node.outbox.send_apart(sender, Fetch(tags=tuple(difference.wanted)))
 
     def handle_fetch(self, sender: GatewayName, fetch: Fetch, *, now_ns: int) -> None:
-        """Tell what the other one found that it lacks."""
+        """Send the requested updates."""
         if not self._allowed(sender, 1 + len(fetch.tags), now_ns):
             self._refuse(sender)
             return
@@ -350,7 +350,7 @@ class AntiEntropy:
         self._node.outbox.send_apart(name, request)
 
     def _own_digest(self) -> TableDigest:
-        """Of all we know, ourselves included."""
+        """Return the table's digest, after refreshing our own entry in it."""
         own = self._node.own.update()
         self._members.digest.set(own.member, own.boot, own.incarnation, own.state)
         return self._members.digest
@@ -366,7 +366,7 @@ class AntiEntropy:
         return claims
 
     def _allowed(self, sender: GatewayName, updates: int, now_ns: int) -> bool:
-        """Count what a sender asks of us against its rate."""
+        """Charge a request to the sender's rate limit. Return False if it exceeds the limit."""
         return self._node.senders.take(sender, updates, now_ns) == updates
 
     def _refuse(self, sender: GatewayName) -> None:

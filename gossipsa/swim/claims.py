@@ -1,15 +1,16 @@
-"""What others say about members: whose word it is, what it is worth, and what we do about it.
+"""Validation of updates (claims) about other members.
 
-What a member says of itself counts under its own signature only, through everybody's hands; what is testified
-about it counts under that of the witness. One member's word is a suspicion, whatever it claims: a verdict
-needs two witnesses that are members, are not failed, and are not the accused; we count as one if we found it
-silent ourselves. So a liar can make somebody suspected, who refutes, and a death known later by a bounded
-time.
+A member's own data is accepted only with that member's signature, and a testimony only with the witness's,
+whichever member forwards them. A single testimony amounts to a suspicion, even if the update says FAILED. A
+verdict needs two witnesses that are live members other than the accused; we count as one if our own probe
+failed. A malicious member can therefore only cause a suspicion, which is refuted, or delay the detection of a
+failure by a bounded time.
 
-A verdict about a member that we do not suspect is doubted: the member is probed and told, and it refutes.
+A verdict about a member that we do not suspect is not accepted at once. We probe the member and send it the
+verdict, so that it can refute it.
 
-Signatures are checked last, for claims that would change something. What that costs is bounded for each
-sender, and much more tightly for one whose claims prove false.
+Signatures are verified last, and only for updates that would change something. Verifications are rate-limited
+per sender, with a much lower limit for those that fail.
 """
 
 from __future__ import annotations
@@ -27,16 +28,17 @@ if TYPE_CHECKING:
     from gossipsa.swim.node import Node
 
 VERIFICATIONS_PER_SECOND = 500
-"""Claims of one sender that are verified each second, beyond the burst: some 5 % of a processor."""
+"""Sustained signature verifications per second and sender, which take about 5% of a CPU."""
 VERIFICATIONS_BURST_MIN = 256
-"""A small mesh's burst; of a larger one, four times its greatest size: several full states of strangers."""
+"""The minimum burst. It grows to four times `members_max`, enough for several full member lists."""
 FORGERIES_PER_SECOND = 10
 FORGERIES_BURST = 50
-"""Claims of one sender that may prove false; beyond that, none of its claims is looked at for a while."""
+"""Rate limit for failed verifications. The signatures of a sender that exceeds it are rejected unchecked
+until the bucket refills."""
 
 
 class Verifier:
-    """Verifies on behalf of one member. The sender of a claim answers for what it passes on."""
+    """Verifies signatures, and charges the work and any forgeries to the member that sent the packet."""
 
     def __init__(self, credentials: Credentials, *, members_max: int) -> None:
         self._credentials = credentials
@@ -49,51 +51,53 @@ class Verifier:
             per_second=FORGERIES_PER_SECOND, burst=FORGERIES_BURST, senders_max=members_max
         )
         self._forged: dict[GatewayName, int] = {}
-        """Claims that proved false since this was emptied last, by sender."""
+        """Failed verifications by sender, since the last `take_forgeries`."""
 
     def speaks(self, update: Update, sender: GatewayName, *, identity: bytes, now_ns: int) -> bool:
-        """True if a complete update holds the member's own words.
+        """Return True if a complete update is signed by the member that it describes.
 
         Args:
-            identity: the identity under which the member is known; empty if it is not.
+            identity: the member's known mesh identity, or empty if there is none.
         """
-        if not self._may_look(sender, now_ns):
+        if not self._may_verify(sender, now_ns):
             return False
         known = bool(identity) and update.identity == identity
         if not known and not self._credentials.admit(update.member, update.identity):
-            return self._judged(sender, False)
+            return self._record_result(sender, False)
         statement = statements.own_words(update)
-        return self._judged(sender, self._credentials.verify(update.member, statement, update.signature))
+        return self._record_result(
+            sender, self._credentials.verify(update.member, statement, update.signature)
+        )
 
     def testifies(
         self, testimony: Testimony, accusation: Update, sender: GatewayName, *, now_ns: int
     ) -> bool:
-        """True if the witness signed that the accusation's member was silent."""
+        """Return True if the testimony is the witness's valid signature for this accusation."""
         statement = statements.suspicion(accusation.member, accusation.boot, accusation.incarnation)
         return self.signed(testimony.witness, statement, testimony.signature, sender, now_ns=now_ns)
 
     def signed(
         self, signer: GatewayName, statement: bytes, signature: bytes, sender: GatewayName, *, now_ns: int
     ) -> bool:
-        """True if somebody whom we know signed a statement that `sender` passes on."""
-        if not self._may_look(sender, now_ns):
+        """Return True if `signer` is known and signed the statement that `sender` forwarded."""
+        if not self._may_verify(sender, now_ns):
             return False
-        return self._judged(sender, self._credentials.verify(signer, statement, signature))
+        return self._record_result(sender, self._credentials.verify(signer, statement, signature))
 
     @property
     def found_forgeries(self) -> bool:
-        """True if `take_forgeries` has something to tell."""
+        """True if `take_forgeries` has something to return."""
         return bool(self._forged)
 
     def take_forgeries(self) -> dict[GatewayName, int]:
-        """Claims that proved false since the last call, by sender."""
+        """Return and reset the number of failed verifications by sender."""
         forged, self._forged = self._forged, {}
         return forged
 
-    def _may_look(self, sender: GatewayName, now_ns: int) -> bool:
+    def _may_verify(self, sender: GatewayName, now_ns: int) -> bool:
         return bool(self._forgeries.take(sender, 1, now_ns) and self._allowances.take(sender, 1, now_ns))
 
-    def _judged(self, sender: GatewayName, is_true: bool) -> bool:
+    def _record_result(self, sender: GatewayName, is_true: bool) -> bool:
         if is_true:
             self._forgeries.give_back(sender, 1)
         else:
@@ -102,7 +106,7 @@ class Verifier:
 
 
 class Evidence:
-    """Judges testimonies by the table of members."""
+    """Creates testimonies, and checks those of other members against the member table."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -110,7 +114,7 @@ class Evidence:
         self._verifier = node.verifier
 
     def testify(self, member: Member) -> Testimony:
-        """That we found this member silent, signed."""
+        """Return our signed testimony that this member failed a probe."""
         if member.suspicion is not None:
             for testimony in member.suspicion.testimonies:
                 if testimony.witness == self._node.name:
@@ -121,17 +125,17 @@ class Evidence:
     def proven(
         self, accusation: Update, sender: GatewayName, *, counted: tuple[GatewayName, ...] = (), now_ns: int
     ) -> tuple[Testimony, ...]:
-        """The testimonies that are true, and of others who may bear witness.
+        """Return the accusation's testimonies that are validly signed by other live members.
 
         Args:
-            counted: witnesses of whom we know already.
+            counted: witnesses to skip because they are already counted.
         """
         found: dict[GatewayName, Testimony] = {}
         for testimony in accusation.evidence:
             witness = testimony.witness
             if witness in counted or witness in found or witness == accusation.member:
                 continue
-            # What we ourselves found we know; what others bring may be what an earlier boot of ours found.
+            # This also skips our own name: a forwarded testimony of ours may be from an earlier instance.
             if not self._members.live(witness):
                 continue
             if self._verifier.testifies(testimony, accusation, sender, now_ns=now_ns):
@@ -139,9 +143,9 @@ class Evidence:
         return tuple(found.values())
 
     def buries(self, verdict: Update, sender: GatewayName, *, now_ns: int) -> bool:
-        """True if a verdict about one whom we do not take for alive is to be believed.
+        """Return True if a verdict about an unknown or already dead member has enough valid testimonies.
 
-        Its witnesses may have died since, and we may be one of them: in an earlier boot.
+        Witnesses count even if they have failed since, and so does an earlier instance of this gateway.
         """
         witnesses = set()
         for testimony in verdict.evidence:
@@ -154,10 +158,10 @@ class Evidence:
         return len(witnesses) >= self._node.settings.witnesses_min
 
     def convicts(self, suspect: Member, *, alone: bool) -> tuple[Testimony, ...]:
-        """The testimonies that make a verdict, as many as travel; none if they do not suffice.
+        """Return the testimonies for a verdict, at most EVIDENCE_MAX, or none if there are too few.
 
         Args:
-            alone: we are the only one left who could find it silent.
+            alone: no other witness is available, so our own testimony is enough.
         """
         if suspect.suspicion is None:
             return ()
@@ -172,7 +176,10 @@ class Evidence:
         return ours if alone else ()
 
     def accuses_us(self, accusation: Update, sender: GatewayName, *, now_ns: int) -> bool:
-        """True if somebody seems to suspect us: then silence would be worse than an answer too many."""
+        """Return True if an accusation against us is plausible enough to refute.
+
+        An unknown witness counts, because a missed refutation is worse than an unnecessary one.
+        """
         for testimony in accusation.evidence:
             if testimony.witness == self._node.name:
                 continue
@@ -184,7 +191,7 @@ class Evidence:
 
 
 def words_of(update: Update) -> Update:
-    """What the member itself says in a complete update, without what others add."""
+    """Return the member's own signed data from a complete update, without any accusation."""
     if not update.accuses:
         return update
     return Update(
@@ -202,11 +209,12 @@ def words_of(update: Update) -> Update:
 
 
 DOUBTS_PER_SECOND = 64
-"""Verdicts that we doubt, and therefore tell to those whom they are about."""
+"""Rate limit for doubted verdicts, each of which causes a probe of the accused member."""
 
 
 class Claims:
-    """Judges each claim about another member by what we know, and by whose word it is."""
+    """Applies received updates about other members, after checking them against the table and their
+    signatures."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -216,16 +224,16 @@ class Claims:
         self._doubts = Allowance(per_second=DOUBTS_PER_SECOND, burst=DOUBTS_PER_SECOND)
 
     def hear(self, claim: Update, sender: GatewayName, *, quiet: bool, now_ns: int) -> bool:
-        """Take in a claim.
+        """Process one update about another member.
 
         Args:
-            quiet: what is adopted is not passed on as news.
+            quiet: do not gossip the update if it is accepted.
 
         Returns:
-            False if it is refused: it is malformed, forged, or there is no room for its member.
+            False if the update is refused: it is malformed or forged, or the member table is full.
         """
         if claim.accuses and self._failed(sender):
-            # It may hear nobody, and believe that everybody is silent.
+            # Ignore accusations from a failed member. It may be unable to receive, and so suspect everyone.
             return True
         match self._members.rule(claim):
             case Ruling.ADOPT:
@@ -267,7 +275,7 @@ class Claims:
         return True
 
     def _weigh(self, accusation: Update, sender: GatewayName, *, quiet: bool, now_ns: int) -> None:
-        """Somebody suspects or failed a member that we take for alive."""
+        """Process a suspicion or verdict about a member that we consider live."""
         member = self._members.get(accusation.member)
         assert member is not None, "ruled WEIGH"
         verdict = accusation.state is MemberState.FAILED
@@ -304,6 +312,6 @@ class Claims:
             if not proven:
                 return
             member.rumour = member.accused(MemberState.FAILED, proven)
-        # The rumour goes with this packet, whether or not a probe is under way.
+        # Send the member a packet, which will carry the verdict, even if a probe is already in progress.
         self._node.outbox.open(member.name)
         self._node.detector.probe(member, accuse=False, now_ns=now_ns)

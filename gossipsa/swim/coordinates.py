@@ -1,20 +1,18 @@
-"""Network coordinates: how far two gateways are from each other, also if they never spoke.
+"""Network coordinates, which estimate the round-trip time between gateways that never exchanged a packet.
 
-Vivaldi (Dabek et al., SIGCOMM 2004) with heights: a gateway is a point of a Euclidean space and stands at a
-height above it, that of its access link; the distance of two is that of their points plus both heights. Each
-measured round trip pulls or pushes our own point a little. On top of it, as Serf does: an adjustment for what
-no Euclidean space can express (Lee et al., IEEE/ACM ToN 2010) and gravity towards the origin, against drift
-of the whole mesh (Ledlie et al., NSDI 2007).
+The algorithm is Vivaldi with heights (Dabek et al., SIGCOMM 2004). A gateway is a point in a Euclidean space,
+with a height that models its access link. The distance between two gateways is the distance between their
+points plus both heights. Each measured round trip moves the local point a little. As in Serf, an adjustment
+term covers what a Euclidean space cannot express (Lee et al., IEEE/ACM ToN 2010), and gravity towards the
+origin keeps the whole mesh from drifting (Ledlie et al., NSDI 2007).
 
-What others say of their own coordinate may be a lie: whatever they say, one measurement moves ours by a
-bounded step.
+A peer may lie about its coordinate, so one measurement moves the local coordinate by a bounded step.
 
-Where the gateways are, `CoordinateMap` remembers: a coordinate is taken only from the gateway it belongs to,
-with an answer that measured the way there. One that was never measured is asked out of turn, a few each
-round, until it has answered: so everybody comes to know everybody's, whoever is probed in a mesh of many
-sites. From then on the probes of the round robin, which ask for coordinates too, keep them fresh: in a mesh
-of any size a gateway asks as many each second, and the larger the mesh the older they get, half an hour at
-1,000 gateways.
+`CoordinateMap` stores the coordinates of other gateways. A coordinate is accepted only from its own gateway,
+in an Ack that also measures the round trip. A few gateways without a known coordinate are pinged in each
+protocol period until they answer, so all coordinates become known even in a mesh of many sites. Round-robin
+probes then refresh them. The probe rate is constant, so coordinates are older in a larger mesh: about half an
+hour with 1,000 gateways.
 """
 
 from __future__ import annotations
@@ -36,35 +34,34 @@ DIMENSIONS = 8
 COORDINATE_BYTES = 3 * (DIMENSIONS + 2) + 2
 """Size of a coordinate on the wire."""
 DISTANCE_MAX_MS = 4_000.0
-"""Farthest from the origin that a point, with its height, may be."""
+"""Maximum distance of a point from the origin, including its height."""
 RTT_MAX_MS = 10_000.0
-"""Longest round trip taken in."""
+"""Longest round-trip time that is accepted as a measurement."""
 ERROR_MAX = 1.5
-"""Relative error of a gateway that knows nothing yet, and the worst there is."""
+"""The initial and maximum relative error."""
 ERROR_MIN = 0.01
-"""Nobody is surer than this, whatever it says."""
+"""The lowest relative error that a gateway may have or report."""
 HEIGHT_MIN_MS = 0.01
 
 _ERROR_GAIN = 0.25
 _FORCE_GAIN = 0.25
 """The paper's c_e and c_c."""
 _SURPRISE_MS = 50.0
-"""Times our own error: a measurement may differ by as much from what was expected, or by itself if that is
-more; the rest of a difference is ignored. So a lie about a coordinate causes a bounded step, and the smaller
-one the surer we are."""
+"""Bounds the step that a false coordinate can cause. The difference between the measured and the expected
+round-trip time is capped at this value times our own error, or at the measured time if that is larger."""
 _GRAVITY_MS = 500.0
-"""Distance from the origin at which gravity pulls by one millisecond a measurement."""
+"""Distance from the origin at which gravity pulls by one millisecond per measurement."""
 _ADJUSTMENT_SAMPLES = 20
 _UNITS_PER_MS = 1_000
 _ERROR_UNITS = 10_000
 
 
 class CoordinateRefusedError(PeerError):
-    """A coordinate, or the round trip to it, that cannot be. Nothing changed."""
+    """A coordinate or a measured round-trip time is out of range. No state was changed."""
 
 
 class Coordinate(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a gateway is. Fixed-point on the wire: neither infinity nor NaN can be said."""
+    """A gateway's network coordinate. The wire format is fixed-point, so it cannot hold infinity or NaN."""
 
     position_ms: tuple[float, ...]
     """`DIMENSIONS` numbers."""
@@ -76,17 +73,17 @@ class Coordinate(msgspec.Struct, frozen=True, kw_only=True):
     """Relative error of the estimates made with it: `ERROR_MIN` to `ERROR_MAX`."""
 
     def raw_distance_ms(self, other: Self) -> float:
-        """Round-trip time expected by the space alone."""
+        """Return the estimated round-trip time without the adjustment terms."""
         return _length(_difference(self.position_ms, other.position_ms)) + self.height_ms + other.height_ms
 
     def distance_ms(self, other: Self) -> float:
-        """Round-trip time expected, positive."""
+        """Return the estimated round-trip time, which is always positive."""
         raw_ms = self.raw_distance_ms(other)
         adjusted_ms = raw_ms + self.adjustment_ms + other.adjustment_ms
         return adjusted_ms if adjusted_ms > 0 else raw_ms
 
     def encode(self) -> bytes:
-        """`COORDINATE_BYTES`: components, height and adjustment as 24-bit microseconds, error in 1/10000."""
+        """Encode position, height and adjustment as 24-bit microseconds, and the error in 1/10000."""
         numbers = (*self.position_ms, self.height_ms, self.adjustment_ms)
         return b"".join(
             round(number * _UNITS_PER_MS).to_bytes(3, "big", signed=True) for number in numbers
@@ -94,10 +91,10 @@ class Coordinate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def decode_coordinate(data: bytes) -> Coordinate:
-    """What a gateway says of itself.
+    """Decode and validate a coordinate received from a gateway.
 
     Raises:
-        CoordinateRefusedError: not a coordinate, or one that no gateway can have.
+        CoordinateRefusedError: the length is wrong or a value is out of range.
     """
     if len(data) != COORDINATE_BYTES:
         raise CoordinateRefusedError(f"a coordinate must have {COORDINATE_BYTES} bytes, not {len(data)}")
@@ -120,10 +117,10 @@ def decode_coordinate(data: bytes) -> Coordinate:
 
 
 class Vivaldi:
-    """Our own coordinate, found by measuring.
+    """Maintains the local coordinate from measured round trips.
 
     Args:
-        random: chooses the direction in which two that stand at one point part.
+        random: chooses the direction in which to move away from a gateway at the same point.
     """
 
     def __init__(self, random: RandomSource) -> None:
@@ -132,10 +129,10 @@ class Vivaldi:
         self.coordinate = _origin()
 
     def observe(self, other: Coordinate, rtt_ms: float) -> None:
-        """Take in a round trip to somebody who says where it is.
+        """Update the local coordinate with a round trip to the gateway at `other`.
 
         Raises:
-            CoordinateRefusedError: the round trip is negative, not finite, or longer than any.
+            CoordinateRefusedError: the round-trip time is negative, not finite, or above RTT_MAX_MS.
         """
         if not 0 <= rtt_ms <= RTT_MAX_MS:
             raise CoordinateRefusedError(f"a round-trip time of {rtt_ms} ms is out of range")
@@ -148,7 +145,7 @@ class Vivaldi:
         surprise_ms = rtt_ms - own.distance_ms(other)
         bound_ms = max(rtt_ms, _SURPRISE_MS * own.error)
         surprise_ms = max(-bound_ms, min(surprise_ms, bound_ms))
-        # The surer of the two moves less.
+        # The gateway with the lower error moves less.
         weight = own.error / (own.error + other.error)
         gain = _ERROR_GAIN * weight
         error = own.error + gain * (min(abs(surprise_ms) / rtt_ms, ERROR_MAX) - own.error)
@@ -158,19 +155,20 @@ class Vivaldi:
         )
 
     def _moved(self, other: Coordinate, step_ms: float) -> tuple[tuple[float, ...], float]:
-        """Our point and height after a step away from another (towards it, if negative)."""
+        """Return our position and height after a step away from `other` (towards it, if negative)."""
         own = self.coordinate
         apart = _difference(own.position_ms, other.position_ms)
         apart_ms = _length(apart)
         if apart_ms < HEIGHT_MIN_MS:
-            # Two at one point part in any direction; nothing is learnt about heights.
+            # The points coincide: move in a random direction and leave the height unchanged.
             apart = self._direction()
             apart_ms = heights_ms = 0.0
             whole_ms = _length(apart)
         else:
             heights_ms = own.height_ms + other.height_ms
             whole_ms = apart_ms + heights_ms
-        # The paper's unit vector, section 5.4: point and height share the step, however high the other is.
+        # The unit vector of the paper's section 5.4: position and height share the step, which keeps it
+        # bounded for any height of the peer.
         position_ms = tuple(
             at + step_ms * part / whole_ms for at, part in zip(own.position_ms, apart, strict=True)
         )
@@ -183,7 +181,7 @@ class Vivaldi:
     def _adjust(self, other: Coordinate, rtt_ms: float) -> None:
         residual_ms = rtt_ms - self.coordinate.raw_distance_ms(other)
         self._residuals_ms.append(max(-rtt_ms, min(residual_ms, rtt_ms)))
-        # Both ends adjust: each takes half of what is missing.
+        # Both gateways add their adjustment, so each covers half of the residual.
         adjustment_ms = sum(self._residuals_ms) / (2 * _ADJUSTMENT_SAMPLES)
         self.coordinate = msgspec.structs.replace(self.coordinate, adjustment_ms=adjustment_ms)
 
@@ -203,7 +201,7 @@ def _origin() -> Coordinate:
 def _kept_in_bounds(
     position_ms: tuple[float, ...], height_ms: float, adjustment_ms: float, error: float
 ) -> Coordinate:
-    """Somebody led us far away: begin anew, as unsure as at the start."""
+    """Build a coordinate, or reset to the origin with maximum error if it is beyond DISTANCE_MAX_MS."""
     if _length(position_ms) + height_ms > DISTANCE_MAX_MS:
         return _origin()
     return Coordinate(position_ms=position_ms, height_ms=height_ms, adjustment_ms=adjustment_ms, error=error)
@@ -224,17 +222,17 @@ _NS_PER_MS = 1_000_000
 class _Place(msgspec.Struct):
     coordinate: Coordinate
     rtts_ms: tuple[float, ...]
-    """The last measured."""
+    """The most recent measurements."""
 
 
 class CoordinateMap:
-    """The coordinates of at most `members_max` others; the one heard longest ago makes room for one more."""
+    """The local coordinate and those of up to `members_max` gateways, evicting the least recently updated."""
 
     def __init__(self, random: RandomSource, *, members_max: int) -> None:
         self._members_max = members_max
         self._vivaldi = Vivaldi(random)
         self._places: dict[GatewayName, _Place] = {}
-        """The one heard longest ago first."""
+        """Ordered from least to most recently updated."""
         self._wanted: dict[GatewayName, None] = {}
 
     @property
@@ -242,20 +240,20 @@ class CoordinateMap:
         return self._vivaldi.coordinate
 
     def get(self, name: GatewayName) -> Coordinate | None:
-        """What this gateway last said of itself."""
+        """Return the coordinate that this gateway last reported."""
         place = self._places.get(name)
         return None if place is None else place.coordinate
 
     def hear(self, name: GatewayName, encoded: bytes, *, rtt_ns: int) -> None:
-        """An answer that took `rtt_ns` says where its sender is.
+        """Record a gateway's coordinate from an Ack that took `rtt_ns`, and update our own.
 
         Raises:
-            CoordinateRefusedError: that cannot be. Nothing changed.
+            CoordinateRefusedError: the coordinate or time is invalid. No state was changed.
         """
         coordinate = decode_coordinate(encoded)
         known = self._places.get(name)
         rtts_ms = (*(known.rtts_ms if known else ()), rtt_ns / _NS_PER_MS)[-_FILTERED_SAMPLES:]
-        # Ledlie et al., NSDI 2007: one packet that was late for once is no measurement of the way.
+        # Use the median, so that a single delayed packet does not count (Ledlie et al., NSDI 2007).
         self._vivaldi.observe(coordinate, sorted(rtts_ms)[(len(rtts_ms) - 1) // 2])
         self._places.pop(name, None)
         self._places[name] = _Place(coordinate, rtts_ms)
@@ -264,12 +262,12 @@ class CoordinateMap:
             del self._places[next(iter(self._places))]
 
     def want(self, name: GatewayName) -> None:
-        """A member came: find out where it is, unless that is known."""
+        """Queue a member to be asked for its coordinate, unless that is already known."""
         if name not in self._places:
             self._wanted[name] = None
 
     def take_wanted(self, count: int, useful: Callable[[GatewayName], bool]) -> list[GatewayName]:
-        """Whom to ask now: those never heard, in turn."""
+        """Return the next `count` members to ask for their coordinates, in round-robin order."""
         taken: list[GatewayName] = []
         for _ in range(len(self._wanted)):
             if len(taken) == count:
@@ -277,7 +275,7 @@ class CoordinateMap:
             name = next(iter(self._wanted))
             del self._wanted[name]
             if useful(name):
-                # Until it answers.
+                # Keep the member queued until it answers.
                 self._wanted[name] = None
                 taken.append(name)
         return taken

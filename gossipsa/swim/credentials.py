@@ -1,8 +1,8 @@
-"""Who may say what: swim signs its own words and checks the signatures of others, and knows no keys.
+"""The signing interface of the membership protocol, and the statements that are signed.
 
-The exact bytes that are signed have one form for each kind of statement, told apart by its first field. They
-are MessagePack arrays, which msgspec writes in one way only, and do not depend on the mesh: the identity that
-verifies them does.
+The protocol handles no keys itself. Each statement is a MessagePack array whose first field identifies its
+kind, and msgspec encodes it deterministically. Statements do not name the mesh, because the mesh identity
+that verifies them does.
 """
 
 from __future__ import annotations
@@ -16,30 +16,31 @@ from gossipsa.swim.messages import MemberState, Update
 
 
 class Credentials(Protocol):
-    """Our identity, and the identities of others as far as they are known. Identities are opaque to swim."""
+    """The local mesh identity and the known identities of other gateways. This package treats them
+    as opaque."""
 
     @property
     def identity(self) -> bytes:
-        """Our own identity as it travels; at most IDENTITY_BYTES_MAX."""
+        """Our encoded mesh identity, at most IDENTITY_BYTES_MAX long."""
         ...
 
     def sign(self, statement: bytes) -> bytes:
-        """Our signature, SIGNATURE_BYTES long."""
+        """Return our signature of the statement, SIGNATURE_BYTES long."""
         ...
 
     def admit(self, name: GatewayName, identity: bytes) -> bool:
-        """Take the identity of a gateway in, to verify its words under it from now on.
+        """Validate a gateway's mesh identity, and use it to verify the gateway's signatures from now on.
 
         Returns:
-            False if it is not genuine, not valid now, of another mesh, of another name, revoked, or older
-            than what is known of that gateway; what was known before then stays.
+            False if the identity is forged, not currently valid, for another mesh or name, revoked, or
+            older than the known one. The known identity then stays in use.
         """
         ...
 
     def verify(self, signer: GatewayName, statement: bytes, signature: bytes) -> bool:
-        """True if the gateway signed this, under the identity known for it; False if none is known.
+        """Return True if the signature is valid under the signer's known identity; False if there is none.
 
-        We ourselves are known from the start: an earlier boot of ours had the same key.
+        Our own name is always known, so that statements of an earlier instance can be verified.
         """
         ...
 
@@ -48,7 +49,7 @@ _ENCODER = msgspec.msgpack.Encoder()
 
 
 def own_words(update: Update) -> bytes:
-    """What a member says of itself, out of a complete update about it, whatever others add."""
+    """Return the statement that a member signs about itself, from a complete update about it."""
     return _ENCODER.encode(
         (
             "gossipsa member 1",
@@ -65,10 +66,10 @@ def own_words(update: Update) -> bytes:
 
 
 def suspicion(member: GatewayName, boot: BootId, incarnation: int) -> bytes:
-    """What a witness signs that found the member silent."""
+    """Return the statement that a witness signs when the member fails its probe."""
     return _ENCODER.encode(("gossipsa suspect 1", member, boot, incarnation))
 
 
 def yielding(name: GatewayName, boot: BootId, successor: BootId) -> bytes:
-    """What a boot signs that gives its name up to another."""
+    """Return the statement that an instance signs when it gives up its name to `successor`."""
     return _ENCODER.encode(("gossipsa yield 1", name, boot, successor))

@@ -1,7 +1,8 @@
-"""How news travels: with every packet, fewest repetitions first, each update a bounded number of times.
+"""Gossip: updates are piggybacked on outgoing packets, least often sent first, a limited number of times.
 
-SWIM (DSN 2002) section 4.1: infection-style dissemination. `PiggybackQueue` holds the news, and `Outbox` what
-one turn of the protocol sends: one packet for each receiver, filled up with news.
+This is the infection-style dissemination of SWIM (DSN 2002), section 4.1. `PiggybackQueue` holds the pending
+updates. `Outbox` collects the messages of one turn into a packet per receiver, and fills the remaining space
+with updates.
 """
 
 from __future__ import annotations
@@ -29,14 +30,14 @@ from gossipsa.swim.outputs import Send
 from gossipsa.swim.settings import SwimSettings
 
 SMALLEST_BYTES = 24
-"""No update is smaller."""
+"""A lower bound on the encoded size of an update."""
 EXAMINED_MAX = 256
-"""Updates looked at for one packet: those that come after wait for another one."""
+"""Maximum number of queued updates that are considered for one packet."""
 MISFITS_MAX = 8
-"""Updates that may be found too long for what is left of a packet before it counts as full."""
+"""A packet counts as full once this many updates did not fit into its remaining space."""
 NO_WITNESS = GatewayName("")
 TOLD_OFTEN = 1 << 16
-"""More often than anybody is told an update."""
+"""A send count above any limit, used to mark a receiver that already has an update."""
 
 
 class _Item(msgspec.Struct, kw_only=True):
@@ -44,25 +45,25 @@ class _Item(msgspec.Struct, kw_only=True):
     encoded_bytes: int
     witness: GatewayName
     order: int
-    """Counts up: of two items sent equally often the newer one goes first."""
+    """Insertion counter. Of two items that were sent equally often, the newer one goes first."""
     born_round: int
     transmissions: int = 0
     told: dict[GatewayName, int] = msgspec.field(default_factory=dict)
 
 
 class PiggybackQueue:
-    """Updates that others may not know yet.
+    """Updates that are waiting to be gossiped.
 
-    A packet is filled at the same cost however many wait: the queue is kept in the order of sending.
+    The queue is kept in sending order, so the cost of filling a packet does not depend on its length.
     """
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
         self._items: dict[GatewayName, dict[GatewayName, _Item]] = {}
-        """By member, then by witness: suspicions of several witnesses travel side by side, and beside the
-        words that they are about (under no witness), which are of use to those who have not heard them."""
+        """By member, then by witness. Suspicions from different witnesses are gossiped separately. The
+        member's own update, which some receivers still need, is kept under NO_WITNESS."""
         self._by_transmissions: list[dict[int, _Item]] = [{}]
-        """Those sent so many times already."""
+        """The items, indexed by how often they have been sent."""
         self._by_age: dict[int, _Item] = {}
         """Oldest first."""
         self._order = 0
@@ -72,11 +73,11 @@ class PiggybackQueue:
         return len(self._by_age)
 
     def push(self, update: Update, *, coalesce: bool = False) -> None:
-        """Queue news; whatever it makes out of date is dropped.
+        """Queue an update, and drop the queued updates that it supersedes.
 
         Args:
-            coalesce: other suspicions of the member give way to this one, and it counts as sent as often as
-                they were: news of one suspicion then costs the same however many hold it.
+            coalesce: replace other suspicions of the member and inherit their send count, so that the
+                gossip for a suspicion does not grow with the number of witnesses.
         """
         witness = update.evidence[0].witness if update.evidence else NO_WITNESS
         transmissions = 0
@@ -102,19 +103,18 @@ class PiggybackQueue:
             self._remove(self._oldest())
 
     def known_by(self, teller: GatewayName, update: Update) -> None:
-        """Somebody told us this: it need not be told the same."""
+        """Record that `teller` sent us this update, so that it is not sent back."""
         witness = update.evidence[0].witness if update.evidence else NO_WITNESS
         item = self._items.get(update.member, {}).get(witness)
         if item is not None and _version(item.update) == _version(update):
             item.told[teller] = TOLD_OFTEN
 
     def drop(self, member: GatewayName) -> None:
-        """Nothing is to be said of it any more."""
+        """Remove all queued updates about a member."""
         for item in tuple(self._items.get(member, {}).values()):
             self._remove(item)
 
     def clear(self) -> None:
-        """Nothing is to be said any more."""
         self._items.clear()
         self._by_transmissions = [{}]
         self._by_age.clear()
@@ -128,14 +128,14 @@ class PiggybackQueue:
         if not self._by_age:
             return ()
         limit = self._transmissions_max(peers)
-        # In a small mesh everybody is told several times, in a large one nobody twice by the same member.
+        # A small mesh sends an update to each peer several times, a large one at most once.
         told_max = -(-limit // max(1, peers))
         taken: list[_Item] = []
         misfits = 0
         for item in islice(self._in_order(), EXAMINED_MAX):
             if bytes_max < SMALLEST_BYTES or misfits == MISFITS_MAX:
                 break
-            # A suspect hears of it by the buddy system, everybody of what it said itself.
+            # Skip updates about the receiver: it knows its own, and the buddy system delivers accusations.
             known = item.update.member == to and (self._settings.buddy or not item.update.accuses)
             if known or item.told.get(to, 0) >= told_max:
                 continue
@@ -150,7 +150,7 @@ class PiggybackQueue:
         return tuple(item.update for item in taken)
 
     def end_round(self, *, peers: int) -> None:
-        """Count a round of gossip: an update that nobody is left to be told ends with its rounds."""
+        """Count a gossip round, and expire old updates even if they have not reached their send limit."""
         self._round += 1
         limit = self._transmissions_max(peers)
         while self._by_age and self._round - self._oldest().born_round >= limit:
@@ -190,7 +190,7 @@ def _version(update: Update) -> tuple[BootId, int, MemberState]:
 
 
 def _outdated(queued: Update, update: Update) -> bool:
-    """True if nobody needs the queued one beside the new one."""
+    """Return True if `update` makes the queued update redundant."""
     if (queued.boot, queued.incarnation) != (update.boot, update.incarnation):
         return True
     if queued.state is MemberState.ALIVE and not update.complete:
@@ -204,20 +204,20 @@ def encoded_bytes(update: Update) -> int:
 
 
 ENVELOPE_BYTES = 26
-"""Boot id and array headers."""
+"""Size of the instance ID and the array headers."""
 PACKET_OVERHEAD_BYTES = 48
-"""The envelope, and the message of a full state."""
+"""Size of the envelope plus a StateReply."""
 MESSAGE_BYTES_MAX = 128
-"""More than the longest message, which names a member."""
+"""An upper bound on the size of a message that is sent together with updates. The longest names a member."""
 
 News = Callable[[GatewayName, int], tuple[Update, ...]]
-"""Queued updates for a receiver, in so many bytes."""
+"""Returns the queued updates for a receiver that fit into a number of bytes."""
 
 
 class _Letter(msgspec.Struct):
     messages: list[Message] = msgspec.field(default_factory=list)
     trials: list[Message] = msgspec.field(default_factory=list)
-    """What tries the stream, and has to go over it."""
+    """StreamPing and StreamAck messages, which test TCP and must be sent over it."""
     updates: list[Update] = msgspec.field(default_factory=list)
 
 
@@ -231,8 +231,10 @@ class Outbox:
         *,
         stream_only: Callable[[GatewayName], bool] = lambda name: False,
     ) -> None:
-        """Args:
-        stream_only: whether datagrams to this member, or from it, are known not to pass.
+        """Create an empty outbox.
+
+        Args:
+            stream_only: returns True if UDP to or from a member is known to be blocked.
         """
         self._stream_only = stream_only
         self._boot = boot
@@ -253,33 +255,33 @@ class Outbox:
             letter.messages.append(message)
 
     def tell(self, to: GatewayName, update: Update) -> None:
-        """Send an update to somebody who needs it, beside what the queue gives."""
+        """Send an update to a specific member, in addition to the updates from the gossip queue."""
         letter = self._letters.setdefault(to, _Letter())
         if update not in letter.updates:
             letter.updates.append(update)
 
     def open(self, to: GatewayName) -> None:
-        """Send a packet even if there is nothing but news in it."""
+        """Send this member a packet in this turn, even if there are only updates to put in it."""
         self._letters.setdefault(to, _Letter())
 
     def request_state(
         self, to: GatewayName, sequence: int, own: Update, *, over_stream: bool = False
     ) -> None:
-        """Say who we are, and ask for the receiver's full state."""
+        """Send our own update and request the receiver's member list."""
         request = StateRequest(sequence=sequence, over_stream=over_stream)
         self._send_state(to, (request,), (own,), bulk=over_stream)
 
     def reply_state(
         self, to: GatewayName, sequence: int, state: Sequence[Update], *, over_stream: bool = False
     ) -> None:
-        """Send our full state as an answer."""
+        """Send our full member list in reply to a StateRequest."""
         parts = [list(state)] if over_stream else self._split_state(to, state)
         for index, updates in enumerate(parts):
             reply = StateReply(sequence=sequence, part=index, parts=len(parts))
             self._send_state(to, (reply,), updates, bulk=over_stream)
 
     def send_claims(self, to: GatewayName, claims: Sequence[Update]) -> None:
-        """Send claims that were found lacking."""
+        """Send updates that the receiver is known to lack."""
         if claims:
             for updates in self._split_state(to, claims):
                 self._send_state(to, (), updates)
@@ -294,12 +296,12 @@ class Outbox:
         accusation: Callable[[GatewayName], Update | None],
         news: News | None,
     ) -> list[Send]:
-        """All packets of this turn.
+        """Return all packets of this turn and empty the outbox.
 
         Args:
-            accusation: what the receiver has to refute, so that it hears of it from everybody (Lifeguard's
-                buddy system).
-            news: queued updates for a receiver, in so many bytes; None if there are none for anybody.
+            accusation: returns the update that a receiver needs to refute, if any. It is added to the
+                receiver's packet (Lifeguard's buddy system).
+            news: supplies the gossip for each receiver; None if the queue is empty.
         """
         sends: list[Send] = []
         for to, letter in self._letters.items():
@@ -311,7 +313,7 @@ class Outbox:
             if letter.trials:
                 sends.append(self._send(to, letter.trials[:MESSAGES_MAX], told, bulk=True))
             if len(letter.messages) == 1 and news is None and not told:
-                # A ping or its answer, as nearly always.
+                # Fast path for the common case: a single Ping or Ack.
                 sends.append(self._send(to, letter.messages))
             else:
                 sends += self._as_datagrams(to, letter, told, news)
@@ -324,7 +326,8 @@ class Outbox:
     def _as_datagrams(
         self, to: GatewayName, letter: _Letter, told: list[Update], news: News | None
     ) -> Iterator[Send]:
-        # Long news may get lost on the way, and come another way. A probe that gets lost is a suspicion.
+        # Keep packets with messages small enough for any path. Lost gossip arrives by another route, but a
+        # lost probe causes a suspicion.
         room_bytes = self._narrow_room_bytes if letter.messages else self._room_bytes
         if told:
             room_bytes -= sum(map(encoded_bytes, told))
@@ -340,7 +343,7 @@ class Outbox:
     def _over_stream(
         self, to: GatewayName, letter: _Letter, told: list[Update], news: News | None
     ) -> Iterator[Send]:
-        """Everything but what tries datagrams: that has to go by datagram."""
+        """Send everything over TCP except Ping and Ack, which test UDP."""
         messages = list(letter.trials)
         messages += [message for message in letter.messages if not isinstance(message, Ping | Ack)]
         room_bytes = self._room_bytes - sum(map(encoded_bytes, told))
@@ -365,7 +368,7 @@ class Outbox:
         return Send(to=to, packet=packet, bulk=bulk)
 
     def _told(self, letter: _Letter, accused: Update | None) -> list[Update]:
-        """The first updates that leave room for a message; the others travel as news."""
+        """Return the targeted updates that fit beside one message. The rest are left to gossip."""
         updates = letter.updates if accused is None else [accused, *letter.updates]
         room_bytes = self._room_bytes - MESSAGE_BYTES_MAX
         fitting = []
@@ -377,7 +380,7 @@ class Outbox:
         return fitting
 
     def _split_messages(self, messages: list[Message], bytes_max: int) -> list[tuple[Message, ...]]:
-        """Packets of messages, each within so many bytes: the last one carries updates too."""
+        """Split messages into packets of at most `bytes_max`. The caller adds updates to the last one."""
         if len(messages) < 2:
             return [tuple(messages)]
         parts: list[list[Message]] = [[]]
@@ -392,7 +395,8 @@ class Outbox:
         return [tuple(part) for part in parts]
 
     def _split_state(self, to: GatewayName, state: Sequence[Update]) -> list[list[Update]]:
-        """As many datagrams as it takes, or all in one packet for a stream."""
+        """Split updates into datagrams, or return a single part for TCP if UDP is blocked or there are too
+        many."""
         if self._stream_only(to):
             return [list(state)]
         parts: list[list[Update]] = [[]]

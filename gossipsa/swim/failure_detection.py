@@ -1,18 +1,16 @@
-"""The failure detector: from a probe that nobody answers to the death of a member, in the order in which it
-goes.
+"""The failure detector. Its methods follow the steps from an unanswered probe to a dead member:
 
-1. A member has its turn in the round robin (`probe_in_turn`), or is one that we look after and is silent for
-   its interval (`probe_watched`): a probe starts. `probe.Prober` spaces its pings and asks relays.
-2. The probe fails, `_unanswered`: we `suspect` the member, or confirm the suspicion of others.
-3. Everybody who hears of a suspicion may look for itself, `_second_opinion`: failures are independent
-   confirmations and shorten the timeout (Lifeguard; `suspicion.Suspicion`), and answers contradict it
-   (`_contradict`).
-4. The timeout of the suspicion ends, `declare_failed`: the member is dead for us, unless we are deaf
-   ourselves.
-5. `accept` changes the table and draws the consequences, for deaths as for all other claims found true.
+1. A probe starts when it is a member's turn in the round robin (`probe_in_turn`), or when a watched
+   member has been silent for its interval (`probe_watched`). `probe.Prober` sends the pings.
+2. If the probe fails, we `suspect` the member or `confirm` an existing suspicion.
+3. Members that learn of the suspicion may probe the suspect too (`_second_opinion`). A failed probe is an
+   independent confirmation and shortens the timeout (Lifeguard; `suspicion.Suspicion`). A successful
+   probe is reported to the witnesses (`_contradict`).
+4. When the suspicion times out, `declare_failed` declares the member dead, unless we hear no member at all.
+5. `accept` applies this and every other verified update to the member table.
 
-The suspect hears of it with every packet sent to it, and refutes (`refutation`); the higher incarnation comes
-back through `claims`, and ends the suspicion in `accept`.
+Every packet to the suspect carries the suspicion, so that it can refute it (`refutation`). Its higher
+incarnation arrives through `claims` and ends the suspicion in `accept`.
 """
 
 from __future__ import annotations
@@ -44,15 +42,15 @@ if TYPE_CHECKING:
     from gossipsa.swim.node import Node
 
 SOON = 8
-"""Who is due within that part of its interval is probed together with others: we wake up more rarely."""
+"""A watched member may be probed early by 1/SOON of its interval, which batches probes and saves wakeups."""
 LOCATED_PER_ROUND = 2
-"""Members asked out of turn where they are, each round, as long as there are any who never said it."""
+"""Extra pings per protocol period to members whose coordinates are still unknown."""
 LISTENED_TO = 3
-"""Members asked, each time, for a sign that we hear."""
+"""Number of members pinged to test whether we can still receive."""
 
 
 class FailureDetector:
-    """Probes the others, suspects the silent, and declares them failed."""
+    """Probes other members, suspects those that do not answer, and declares them dead."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -61,12 +59,12 @@ class FailureDetector:
         self._prober = node.prober
         self._health = node.health
         self._timeouts = VerdictQueue()
-        """Of suspicions: when to look at each suspect."""
+        """When to check each suspicion next."""
         self._few_alive = 0
-        """Members that are alive and not suspected, so far as their number matters to verdicts."""
+        """The last count of unsuspected live members, capped where it stops affecting timeouts."""
 
     def next_deadline_ns(self) -> int | None:
-        """When a probe goes on, a watched member is to be probed, or a suspicion ends; None without any."""
+        """Return the time of the next probe step, watch probe or suspicion timeout, or None."""
         due_ns = self._prober.next_deadline_ns()
         verdict_ns = self._next_verdict_ns()
         if verdict_ns is not None and (due_ns is None or verdict_ns < due_ns):
@@ -84,7 +82,7 @@ class FailureDetector:
     # 1. Probes.
 
     def probe_in_turn(self, *, now_ns: int) -> None:
-        """Probe whose turn it is in the round robin."""
+        """Probe the next member in the round robin."""
         for name in self._node.rings.probed(
             lambda name: self._members.live(name) and name not in self._prober
         ):
@@ -93,13 +91,13 @@ class FailureDetector:
                 self.probe(member, accuse=True, now_ns=now_ns, locate=True)
 
     def locate_some(self, *, now_ns: int) -> None:
-        """Ask some who never said where they are."""
+        """Ping a few members whose network coordinates are unknown."""
         for name in self._node.coordinates.take_wanted(LOCATED_PER_ROUND, self._members.live):
             if name not in self._prober:
                 self._post([self._prober.ping(name, now_ns=now_ns, locate=True)])
 
     def probe_watched(self, *, now_ns: int) -> None:
-        """Probe watched members that were silent for their interval."""
+        """Probe the watched members that have been silent for their interval."""
         watch = self._node.watch
         multiplier = self._health.multiplier
         for name, beat in watch.beats.items():
@@ -112,11 +110,11 @@ class FailureDetector:
                 self.probe(member, accuse=True, now_ns=now_ns)
 
     def probe(self, member: Member, *, accuse: bool, now_ns: int, locate: bool = False) -> None:
-        """Probe this one, unless we left.
+        """Start a probe of a member, unless we have left the mesh.
 
         Args:
-            accuse: suspect it if it is silent, whoever else suspects it.
-            locate: ask where it is.
+            accuse: raise a suspicion if the probe fails, even if the member is not suspected yet.
+            locate: request the member's network coordinate.
         """
         if self._node.own.left:
             return
@@ -132,7 +130,7 @@ class FailureDetector:
         self._post(posts)
 
     def go_on(self, *, now_ns: int) -> None:
-        """Take the next steps of the probes under way; those whose attempts are used up failed."""
+        """Advance the probes in progress, and handle those that have run out of attempts."""
         posts, failed = self._prober.due(relays_for=self._relays_for, now_ns=now_ns)
         self._post(posts)
         for probe in failed:
@@ -144,7 +142,7 @@ class FailureDetector:
         )
 
     def _is_alive(self, name: GatewayName) -> bool:
-        """And not suspected."""
+        """Return True if the member is alive and not suspected."""
         member = self._members.get(name)
         return member is not None and member.state is MemberState.ALIVE
 
@@ -152,16 +150,16 @@ class FailureDetector:
         for to, message in posts:
             self._node.outbox.post(to, message)
 
-    # The messages of probes: ours, and those of others.
+    # Handlers for probe messages.
 
     def handle_ping(self, sender: GatewayName, ping: Ping, *, now_ns: int) -> None:
-        """Answer, and say where we are if that is asked."""
+        """Send an Ack, with our coordinate if it was requested."""
         self._node.ways.hear_datagram(sender, now_ns=now_ns)
         coordinate = self._node.coordinates.own.encode() if ping.locate else b""
         self._node.outbox.post(sender, Ack(sequence=ping.sequence, coordinate=coordinate))
 
     def handle_ack(self, sender: GatewayName, boot: BootId, ack: Ack, *, now_ns: int) -> None:
-        """Somebody whom we asked is there."""
+        """End the probe of the sender, and update its round-trip time and coordinate."""
         self._node.ways.hear_datagram(sender, now_ns=now_ns)
         answer, posts = self._prober.acked(sender, ack.sequence, boot, now_ns=now_ns)
         self._post(posts)
@@ -171,12 +169,12 @@ class FailureDetector:
         self._node.ways.datagram_answered(sender, now_ns=now_ns)
         member.round_trip.sample(answer.rtt_ns, now_ns=now_ns)
         if ack.coordinate:
-            self._hear_coordinate(sender, ack.coordinate, answer.rtt_ns)
+            self._record_coordinate(sender, ack.coordinate, answer.rtt_ns)
         if member.boot == boot:
             self._contradict(member)
 
     def handle_stream_ack(self, sender: GatewayName, boot: BootId, ack: StreamAck, *, now_ns: int) -> None:
-        """The same, over the stream."""
+        """End the probe of the sender, and record that TCP to it works."""
         answer, posts = self._prober.acked(
             sender, ack.sequence, boot, now_ns=now_ns, transport=Transport.STREAM
         )
@@ -189,7 +187,7 @@ class FailureDetector:
             self._contradict(member)
 
     def handle_ping_request(self, sender: GatewayName, request: PingRequest, *, now_ns: int) -> None:
-        """Ask a member on behalf of another one."""
+        """Probe a member on behalf of the sender."""
         if request.target == self._node.name:
             self._node.outbox.post(sender, IndirectAck(sequence=request.sequence, boot=self._node.boot))
             return
@@ -208,7 +206,7 @@ class FailureDetector:
         self._post(posts)
 
     def handle_indirect_ack(self, relay: GatewayName, ack: IndirectAck, *, now_ns: int) -> None:
-        """A relay got an answer of the member that we probe."""
+        """Process a relay's report that the target of our probe answered."""
         target = self._prober.relayed(relay, ack.sequence)
         if target is None:
             return
@@ -218,11 +216,11 @@ class FailureDetector:
             member.suspicion.heard_by(relay)
 
     def handle_nack(self, relay: GatewayName, nack: Nack) -> None:
-        """A relay got no answer, but is there itself."""
+        """Record that a relay is reachable, although the target has not answered it."""
         self._prober.nacked(relay, nack.sequence)
 
     def handle_heard(self, sender: GatewayName, heard: Heard) -> None:
-        """A suspect of ours answered somebody else."""
+        """Count a report that a suspect answered the sender as evidence against the suspicion."""
         member = self._members.get(heard.member)
         if (
             member is not None
@@ -233,13 +231,13 @@ class FailureDetector:
             member.suspicion.heard_by(sender)
 
     def heard(self, member: Member, *, now_ns: int) -> None:
-        """Something of this boot of a member arrived: it is alive."""
+        """Record that a packet arrived from the member's current instance."""
         member.heard_ns = now_ns
         if member.suspicion is not None:
             member.suspicion.heard_by(self._node.name)
 
     def _contradict(self, member: Member) -> None:
-        """It answered us: tell those who suspect it."""
+        """Notify the witnesses of a suspicion, once, that the suspect has answered us."""
         if not self._settings.second_look:
             return
         if member.suspicion is None or member.suspicion.contradicted:
@@ -250,32 +248,32 @@ class FailureDetector:
             if witness != self._node.name and self._members.live(witness):
                 self._node.outbox.post(witness, heard)
 
-    def _hear_coordinate(self, sender: GatewayName, encoded: bytes, rtt_ns: int) -> None:
+    def _record_coordinate(self, sender: GatewayName, encoded: bytes, rtt_ns: int) -> None:
         try:
             self._node.coordinates.hear(sender, encoded, rtt_ns=rtt_ns)
         except CoordinateRefusedError as error:
             self._node.events.append(CoordinateRefused(sender=sender, reason=str(error)))
 
-    # 2. A probe that nobody answered.
+    # 2. A probe fails.
 
     def _unanswered(self, probe: Probe, now_ns: int) -> None:
         member = self._members.get(probe.target)
         if member is None or not member.state.live:
             return
         if probe.relays and not probe.nacks:
-            # Lifeguard: relays that are silent too may mean that it is we who do not hear.
+            # Lifeguard: if the relays are silent too, the fault may be local.
             self._health.worsen()
         member.silent_ns = now_ns
         if member.rumour is not None:
-            self._believe(member, member.rumour, now_ns)
+            self._confirm_verdict(member, member.rumour, now_ns)
         elif probe.accuse or member.state is MemberState.SUSPECT:
             suspicion = self.suspect(member, now_ns=now_ns)
-            # The relays have looked for themselves meanwhile: theirs are the first confirmations.
+            # The relays have probed the member too, so they can confirm the suspicion first.
             for relay in probe.relays if self._settings.second_look else ():
                 self._node.outbox.tell(relay, suspicion)
 
     def suspect(self, member: Member, *, now_ns: int) -> Update:
-        """Suspect a member first hand, or confirm the suspicion of others."""
+        """Testify against a member that failed our probe, starting or confirming a suspicion."""
         testimony = self._node.evidence.testify(member)
         suspicion = member.accused(MemberState.SUSPECT, (testimony,))
         if member.suspicion is not None:
@@ -285,7 +283,7 @@ class FailureDetector:
         return suspicion
 
     def confirm(self, member: Member, testimony: Testimony, *, now_ns: int) -> None:
-        """One more witness of a suspicion that we hold."""
+        """Add a witness to an existing suspicion, and gossip its testimony."""
         events = self._members.confirm(member.name, testimony, now_ns=now_ns)
         if not events:
             return
@@ -295,15 +293,15 @@ class FailureDetector:
         evidence = member.testimonies if coalesce else (testimony,)
         self._node.news.push(member.accused(MemberState.SUSPECT, evidence), coalesce=coalesce)
 
-    def _believe(self, member: Member, rumour: Update, now_ns: int) -> None:
-        """Others declared it failed, and now we know it first hand."""
+    def _confirm_verdict(self, member: Member, rumour: Update, now_ns: int) -> None:
+        """Act on a verdict that we doubted, now that our own probe has failed too."""
         ours = self._node.evidence.testify(member)
         others = tuple(said for said in rumour.evidence if said.witness != self._node.name)
-        if len(others) >= self._settings.witnesses_min and self._we_hear(now_ns):
+        if len(others) >= self._settings.witnesses_min and self._can_receive(now_ns):
             failed = member.accused(MemberState.FAILED, (ours, *others)[:EVIDENCE_MAX])
             self.accept(failed, None, now_ns=now_ns)
             return
-        # With us it is two; but who was alone with it did not give the suspect its time, or we hear nobody.
+        # Only suspect the member: a lone witness has not given it time to refute, or we hear no member.
         for testimony in (ours, *others):
             if member.suspicion is None:
                 self.accept(member.accused(MemberState.SUSPECT, (testimony,)), None, now_ns=now_ns)
@@ -313,7 +311,7 @@ class FailureDetector:
     # 3. Others suspect a member.
 
     def _second_opinion(self, suspect: Member, now_ns: int) -> None:
-        """Agree if we found it silent just now, else ask it ourselves: some of us, however many we are."""
+        """Confirm a suspicion if our own probe failed recently. Otherwise, possibly probe the suspect."""
         if not self._settings.second_look:
             return
         if suspect.suspicion is None or self._node.name in suspect.suspicion.witnesses:
@@ -322,7 +320,8 @@ class FailureDetector:
         if silent_for_ns < self._settings.suspicion_max_ns and suspect.heard_ns < suspect.silent_ns:
             self.suspect(suspect, now_ns=now_ns)
             return
-        # Enough members to confirm, however large the mesh; a member that flaps is not worth them.
+        # About `second_opinions` members probe, whatever the mesh size. A flapping member is probed only by
+        # the members that watch it closely.
         chance = self._settings.second_opinions / max(1, self._members.live_count)
         neighbour = suspect.name in self._node.watch and not self._health.score
         asked = neighbour or self._node.random.random() < chance
@@ -332,12 +331,12 @@ class FailureDetector:
     # 4. The timeout of a suspicion.
 
     def declare_failed(self, *, now_ns: int) -> None:
-        """Fail the suspects whose time to refute is over, if there are witnesses enough and we are well."""
+        """Declare dead the suspects that have timed out, if there are enough witnesses and we can receive."""
         due_ns = self._next_verdict_ns()
         if due_ns is None or now_ns < due_ns:
             return
-        if not self._we_hear(now_ns):
-            # It may be we who are deaf, or were: whoever answers us now tells that it is not so.
+        if not self._can_receive(now_ns):
+            # We may be the one that is cut off. Postpone verdicts, and ping a few members to find out.
             self._node.hearing.wait(now_ns=now_ns)
             for name in self._node.rings.told(LISTENED_TO, self._is_alive):
                 self._post([self._prober.ping(name, now_ns=now_ns)])
@@ -356,12 +355,12 @@ class FailureDetector:
             self.look_at(suspect)
 
     def look_at(self, suspect: Member) -> None:
-        """Something may have brought the end of its suspicion forward."""
+        """Reschedule the check of a suspicion, whose timeout may have changed."""
         if suspect.suspicion is not None:
             self._timeouts.look(suspect.name, at_ns=self._verdict_ns(suspect, suspect.suspicion))
 
     def look_if_few(self) -> None:
-        """The fewer there are to confirm a suspicion, the sooner it ends, down to the lone survivor's."""
+        """Reschedule all suspicions if the number of possible witnesses has changed their timeouts."""
         few = min(self._members.count(MemberState.ALIVE), self._settings.confirmations + 1)
         if few != self._few_alive:
             self._few_alive = few
@@ -369,21 +368,23 @@ class FailureDetector:
                 self.look_at(suspect)
 
     def _next_verdict_ns(self) -> int | None:
-        """None if nobody is suspected."""
+        """Return when the next suspicion is checked, or None if no member is suspected."""
         deadline_ns = self._timeouts.next_deadline_ns()
         return None if deadline_ns is None else max(deadline_ns, self._node.hearing.wait_until_ns)
 
-    def _we_hear(self, now_ns: int) -> bool:
-        """True if others are silent while we hear somebody, or if there is nobody else to be heard."""
+    def _can_receive(self, now_ns: int) -> bool:
+        """Return True if we have recently heard a live member, or if all other members are
+        suspected or dead."""
         return self._alone() or self._node.hearing.works(now_ns=now_ns)
 
     def _alone(self) -> bool:
-        """True if nobody but us is left who is not suspected."""
+        """Return True if all other members are suspected or dead."""
         return not self._members.count(MemberState.ALIVE)
 
     def _verdict_ns(self, suspect: Member, suspicion: Suspicion) -> int:
-        """When the suspect fails, or when others are asked again because it cannot be declared failed."""
-        # The accusation has to reach the suspect, and its answer us; who passed the verdict waited for that.
+        """Return when to declare the suspect dead or, if witnesses are lacking, when to probe it again."""
+        # Allow for our lag twice: for the accusation and for the refutation. If another member has issued the
+        # verdict, it has already waited for both.
         patience_ns = 0 if suspicion.verdict_heard else 2 * self._health.patience_ns
         deadline_ns = patience_ns + suspicion.deadline_ns(
             others=self._members.count(MemberState.ALIVE) + 1,
@@ -396,14 +397,14 @@ class FailureDetector:
             return max(deadline_ns, self._node.hearing.lone_ns(lost=lost))
         return max(deadline_ns, suspicion.ask_ns)
 
-    # 5. What we believe changes.
+    # 5. The member table changes.
 
     def accept(self, update: Update, sender: GatewayName | None, *, quiet: bool = False, now_ns: int) -> None:
-        """Believe a claim that was found true.
+        """Apply a verified update to the member table and to everything that depends on it.
 
         Args:
-            sender: who told us; None if we found it ourselves.
-            quiet: the others know it already.
+            sender: the member that sent the update; None if it originated here.
+            quiet: do not gossip the update, because the other members already have it.
         """
         node, name = self._node, update.member
         known = self._members.get(name)
@@ -430,13 +431,13 @@ class FailureDetector:
             return
         self._timeouts.discard(name)
         if returned:
-            # It was cut off, and so were others perhaps: call them, and compare all we know.
+            # A partition may have healed: ping other failed members, and compare member tables.
             node.calls.call_others(now_ns=now_ns)
             if sender == name:
                 node.exchange.compare(name, now_ns=now_ns)
 
     def expel(self, name: GatewayName) -> None:
-        """It is no member any more, for good."""
+        """Remove a member and ignore it until it is readmitted."""
         self._node.events += self._members.expel(name)
         self._timeouts.discard(name)
         self._prober.cancel(name)
@@ -446,10 +447,10 @@ class FailureDetector:
         self._node.flapping.forget(name)
 
     def _lost(self, update: Update, now_ns: int) -> None:
-        """A member failed or left."""
+        """Clean up after a member has failed or left."""
         node, name = self._node, update.member
         if update.state is MemberState.FAILED:
-            self._look_at_neighbours(name, now_ns)
+            self._probe_same_site(name, now_ns)
         self._prober.cancel(name)
         node.rings.discard(name)
         node.circle.discard(name)
@@ -458,8 +459,8 @@ class FailureDetector:
             node.reachability.forget(name)
         self._members.disregard(name)
 
-    def _look_at_neighbours(self, failed: GatewayName, now_ns: int) -> None:
-        """Deaths come in company: perhaps a site is dark, or the mesh is cut in two right through it."""
+    def _probe_same_site(self, failed: GatewayName, now_ns: int) -> None:
+        """Possibly probe another member of the failed member's site, which may be down or partitioned."""
         rings = self._node.rings
         if self._node.random.random() >= self._settings.second_opinions * rings.company(failed):
             return

@@ -1,4 +1,4 @@
-"""The members: what is known of each, which claim about it wins, and what a change means to others."""
+"""The member table: each member's state, the precedence of updates, and the events that changes cause."""
 
 from __future__ import annotations
 
@@ -27,29 +27,29 @@ from gossipsa.swim.settings import NEVER_NS, SECOND_NS, SwimSettings
 from gossipsa.swim.suspicion import Suspicion
 
 LEAST_FOR_NS = 30_000_000_000
-"""The shortest round trip counts for once to twice as long: longer than a takeover keeps gateways busy."""
+"""The minimum round-trip time is kept for one to two such windows, which outlasts the load of a takeover."""
 
 
 class RoundTrip(msgspec.Struct):
-    """The estimate for one peer."""
+    """The round-trip time estimator for one member (RFC 6298)."""
 
     smoothed_ns: int | None = None
     """None before the first answer."""
     variation_ns: int = 0
     least_ns: int = 0
-    """Of those since `since_ns`."""
+    """The minimum of the samples since `since_ns`."""
     least_before_ns: int = 0
     since_ns: int = 0
 
     @property
     def path_ns(self) -> int | None:
-        """What the way alone takes, as far as can be told: an answer may wait at either end, too."""
+        """The recent minimum, which estimates the network's delay without queueing at either end."""
         if self.smoothed_ns is None:
             return None
         return min(self.least_ns, self.least_before_ns, self.smoothed_ns)
 
     def sample(self, rtt_ns: int, *, now_ns: int) -> None:
-        """Take in one measured round trip."""
+        """Add a measured round-trip time."""
         if self.smoothed_ns is None:
             self.smoothed_ns = self.least_ns = self.least_before_ns = rtt_ns
             self.variation_ns, self.since_ns = rtt_ns // 2, now_ns
@@ -62,10 +62,10 @@ class RoundTrip(msgspec.Struct):
         self.smoothed_ns += (rtt_ns - self.smoothed_ns) // 8
 
     def ack_wait_ns(self, settings: SwimSettings) -> int:
-        """Time within which an answer is to be expected."""
+        """Return how long to wait for an Ack from this member."""
         if self.smoothed_ns is None:
             return settings.ack_wait_initial_ns
-        # RFC 6298 adds at least the clock granularity; what is coarse here is the scheduling of a daemon.
+        # RFC 6298 adds at least the clock granularity. Here the limit is the daemon's scheduling latency.
         slack_ns = max(4 * self.variation_ns, settings.ack_wait_min_ns // 4)
         return min(max(self.smoothed_ns + slack_ns, settings.ack_wait_min_ns), settings.ack_wait_max_ns)
 
@@ -74,21 +74,21 @@ ClaimKey = tuple[int, BootId, MemberState]
 
 
 def claim_key(update: Update) -> ClaimKey:
-    """Of two claims about one member the one with the greater key stays, in whatever order they arrive.
+    """Return an update's precedence. The greater key wins, regardless of the order of arrival.
 
-    First the incarnation, then the state: SWIM (DSN 2002) section 4.2. A new boot starts far above the
-    incarnations of the boot before it; equal incarnations of two boots exist only until the living one hears
-    of it and raises its own, and the boot id decides meanwhile.
+    The incarnation is compared before the state, as in SWIM (DSN 2002), section 4.2. A new instance starts
+    far above the incarnations of its predecessor. If two instances have the same incarnation, the instance ID
+    decides until the running one notices and raises its incarnation.
     """
     return (update.incarnation, update.boot, update.state)
 
 
 Place = tuple[BootId, Endpoint]
-"""A boot, and where it says that it is reached."""
+"""An instance ID and the endpoint that the instance advertises."""
 
 
 class MemberView(msgspec.Struct, frozen=True, kw_only=True):
-    """A member as others see it: a copy."""
+    """An immutable snapshot of a member, for use outside this package."""
 
     name: GatewayName
     boot: BootId
@@ -99,22 +99,22 @@ class MemberView(msgspec.Struct, frozen=True, kw_only=True):
     rtt_ns: int | None
     """Smoothed round-trip time; None if never measured."""
     since_ns: int
-    """When it came into this state, on our clock."""
+    """When the member entered this state, on the local clock."""
     suspected_since_ns: int | None
     witnesses: tuple[GatewayName, ...]
-    """Who suspects it, first hand."""
+    """The members that have testified against it."""
     heard_ns: int
-    """Last sign of life, first hand; far in the past if there was none."""
+    """When we last received a packet from it; far in the past if we never did."""
     flapping: bool = False
-    """It keeps failing and returning, or being suspected: see `flap_damping`."""
+    """True if it repeatedly fails and returns, or is suspected. See `suspicion.FlapDamping`."""
     closed: frozenset[Way] = frozenset()
-    """Ways to it, or from it, on which nothing passes though it is alive."""
+    """The paths to or from the member that are blocked although it is alive."""
     identity: bytes = b""
-    """Under which it speaks."""
+    """Its encoded mesh identity."""
 
 
 class Member(msgspec.Struct, kw_only=True):
-    """One other gateway. Failed and departed ones are kept for a while."""
+    """The table entry for another gateway. Members that failed or left are kept for `forget_ns`."""
 
     name: GatewayName
     boot: BootId
@@ -125,25 +125,25 @@ class Member(msgspec.Struct, kw_only=True):
     since_ns: int
     identity: bytes = b""
     signature: bytes = b""
-    """Its own, over the words above."""
+    """The member's signature over its own data."""
     succeeds: bytes = b""
     evidence: tuple[Testimony, ...] = ()
-    """What its verdict rests on; present in state FAILED only."""
+    """The testimonies of the verdict. Present only in state FAILED."""
     suspicion: Suspicion | None = None
     """Present exactly in state SUSPECT."""
     rumour: Update | None = None
-    """A verdict of others that we doubt: to be checked, and told to the member so that it refutes."""
+    """A verdict from other members that we doubt. We probe the member and send it this to refute."""
     spoken_boot: BootId | None = None
-    """The boot in its last packet, if it is not `boot`: it restarted and was not announced yet."""
+    """The instance ID in its last packet, if that differs from `boot`: a restart not yet announced."""
     rival: Yielded | None = None
-    """What another host of this name said when it gave way, to be passed on when the member is heard next."""
+    """The notice that another host gave up this name, to be forwarded when the member is next heard."""
     rival_passes: int = 0
-    """How often that was passed on."""
+    """How often `rival` has been forwarded."""
     round_trip: RoundTrip = msgspec.field(default_factory=RoundTrip)
     heard_ns: int = NEVER_NS
-    """Last packet of this boot, first hand."""
+    """When we last received a packet from this instance."""
     silent_ns: int = NEVER_NS
-    """When a probe of ours failed last."""
+    """When one of our probes of it last failed."""
 
     @property
     def key(self) -> ClaimKey:
@@ -151,12 +151,12 @@ class Member(msgspec.Struct, kw_only=True):
 
     @property
     def words(self) -> tuple[int, BootId]:
-        """Which of its words we hold: the greater ones are the later ones."""
+        """The version of the member's own data. A greater value is newer."""
         return (self.incarnation, self.boot)
 
     @property
     def testimonies(self) -> tuple[Testimony, ...]:
-        """Why it is suspected or failed, as much as travels."""
+        """The testimonies against the member, limited to what fits into an update."""
         return (self.evidence if self.suspicion is None else self.suspicion.testimonies)[:EVIDENCE_MAX]
 
     @property
@@ -164,7 +164,7 @@ class Member(msgspec.Struct, kw_only=True):
         return self.suspicion is not None and self.heard_ns > self.suspicion.started_ns
 
     def update(self, *, now_ns: int) -> Update:
-        """All we believe of it, complete."""
+        """Return a complete update with the member's current state."""
         age_s = 0 if self.state.live else max(0, (now_ns - self.since_ns) // 1_000_000_000)
         return Update(
             member=self.name,
@@ -182,9 +182,9 @@ class Member(msgspec.Struct, kw_only=True):
         )
 
     def accusation(self, *, now_ns: int) -> Update | None:
-        """What this member should hear about itself, so that it can refute; None if there is nothing."""
+        """Return the update that this member should receive so that it can refute it, or None."""
         if self.spoken_boot is not None:
-            # It cannot know what an earlier boot said, and believes it by the signature.
+            # A new instance needs the complete update, to verify its predecessor's data by the signature.
             return self.update(now_ns=now_ns)
         if self.rumour is not None:
             return self.rumour
@@ -193,7 +193,7 @@ class Member(msgspec.Struct, kw_only=True):
         return self.accused(self.state, self.testimonies) if self.testimonies else None
 
     def accused(self, state: MemberState, evidence: tuple[Testimony, ...]) -> Update:
-        """A suspicion or a verdict about the words that we hold."""
+        """Build a suspicion or verdict about the member's current incarnation."""
         return Update(
             member=self.name,
             boot=self.boot,
@@ -232,7 +232,7 @@ def _endpoint(address: bytes, port: int) -> Endpoint:
 
 
 class Change(Enum):
-    """What a change of state means to others."""
+    """The kind of event that a state transition causes."""
 
     JOINED = "joined"
     SUSPECTED = "suspected"
@@ -266,30 +266,30 @@ TRANSITIONS: dict[tuple[MemberState | None, MemberState], tuple[Change, ...]] = 
     (_LEFT, _FAILED): (),
     (_LEFT, _LEFT): (),
 }
-"""What is told when a member goes from one state (None: unknown) to another."""
+"""The changes to report for each pair of old state (None if unknown) and new state."""
 
 
 class Ruling(Enum):
-    """What is to be done with a claim, before anybody has looked at its signatures."""
+    """How to treat an update, decided before its signatures are verified."""
 
     ADOPT = "adopt"
-    """Later words of the member itself: `Membership.accept` them if they are its own, and pass them on."""
+    """Newer data from the member itself. If the signature is valid, accept and gossip it."""
     WEIGH = "weigh"
-    """A suspicion or verdict about the words that we hold of a live member."""
+    """A suspicion or verdict about the current incarnation of a live member."""
     BURY = "bury"
-    """A verdict about one that we do not know, or do not take for alive: later than what we know."""
+    """A verdict about an unknown member, or a newer verdict about a member that has failed or left."""
     MISSING = "missing"
-    """A suspicion or verdict about later words than we hold: ask for them."""
+    """A suspicion or verdict about a newer incarnation than we have. Fetch the member's data."""
     STALE = "stale"
-    """We know better, or cannot use it."""
+    """The update is not newer than our entry, or cannot be used."""
     OUTDATED = "outdated"
-    """Somebody takes for alive the very incarnation that we hold for failed: one of us was cut off."""
+    """The sender considers alive an incarnation that we recorded as failed, which suggests a partition."""
     REFUSE = "refuse"
-    """Malformed, expelled, or the table is full."""
+    """The update is malformed, its member is expelled, or the table is full."""
 
 
 class Membership:
-    """All other members, by name. The order of iteration is that of arrival."""
+    """The table of all other members, by name. It iterates in the order in which members were added."""
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
@@ -297,10 +297,10 @@ class Membership:
         self._expelled: dict[GatewayName, None] = {}
         self._by_state: dict[MemberState, dict[GatewayName, Member]] = {state: {} for state in MemberState}
         self._accused: dict[GatewayName, dict[GatewayName, None]] = {}
-        """By witness, whom it suspects."""
+        """The members that each witness has testified against."""
         self.digest = TableDigest()
-        """Of all members, and of ourselves as soon as that is put in."""
-        # The table's own method: each packet asks a dozen times.
+        """The digest of all members. `AntiEntropy` adds our own entry."""
+        # Bound directly to the dict's method for speed: it is called about a dozen times per packet.
         self.get: Callable[[GatewayName], Member | None] = self._members.get
 
     def __len__(self) -> int:
@@ -314,7 +314,7 @@ class Membership:
         return member is not None and member.state.live
 
     def in_state(self, state: MemberState) -> tuple[Member, ...]:
-        """Members in this state, in the order in which they came into it."""
+        """Return the members in this state, in the order in which they entered it."""
         return tuple(self._by_state[state].values())
 
     def count(self, state: MemberState) -> int:
@@ -325,7 +325,7 @@ class Membership:
         return len(self._by_state[_ALIVE]) + len(self._by_state[_SUSPECT])
 
     def rule(self, update: Update) -> Ruling:
-        """Decide about a claim that is not about ourselves. Changes nothing."""
+        """Classify an update about another member, without changing the table."""
         if update.member in self._expelled or (update.address and not update.complete):
             return Ruling.REFUSE
         if update.accuses != bool(update.evidence) or not (update.accuses or update.complete):
@@ -362,7 +362,7 @@ class Membership:
         return Ruling.ADOPT
 
     def accept(self, update: Update, *, now_ns: int) -> list[Event]:
-        """Adopt a claim that is proven: words of the member, the first suspicion of them, or a verdict."""
+        """Apply a verified update: the member's own data, the first suspicion of it, or a verdict."""
         member = self._members.get(update.member)
         if member is None:
             return self._admit(update, now_ns)
@@ -380,7 +380,7 @@ class Membership:
         return events
 
     def confirm(self, name: GatewayName, testimony: Testimony, *, now_ns: int) -> list[Event]:
-        """Count another witness of a suspicion; nothing is told if it is not wanted."""
+        """Add a witness to a suspicion. Return no event if it is a duplicate or there are enough."""
         member = self._members[name]
         if member.suspicion is None or not member.suspicion.confirm(testimony, now_ns=now_ns):
             return []
@@ -388,7 +388,7 @@ class Membership:
         return [_event(Change.SUSPECTED, member)]
 
     def expel(self, name: GatewayName) -> list[Event]:
-        """Remove a member for good: nothing about it is believed any more."""
+        """Remove a member, and refuse updates about it until it is readmitted."""
         self._expelled[name] = None
         if len(self._expelled) > self._settings.members_max:
             del self._expelled[next(iter(self._expelled))]
@@ -401,14 +401,14 @@ class Membership:
         return events
 
     def disregard(self, witness: GatewayName) -> None:
-        """This one can bear witness no more."""
+        """Withdraw the testimonies of a member that can no longer be a witness."""
         for name in self._accused.pop(witness, {}):
             suspicion = self._members[name].suspicion
             if suspicion is not None:
                 suspicion.disregard(witness)
 
     def readmit(self, name: GatewayName) -> None:
-        """Believe again what is said about an expelled one."""
+        """Accept updates about an expelled member again."""
         self._expelled.pop(name, None)
 
     def expelled(self, name: GatewayName) -> bool:
@@ -458,10 +458,10 @@ class Membership:
             member.signature = update.signature
         if member.spoken_boot == member.boot:
             member.spoken_boot = None
-        # Whatever was rumoured is answered: by a higher incarnation, or by having come true.
+        # A doubted verdict is settled once it is refuted by a higher incarnation, or accepted.
         if member.rumour is not None and claim_key(member.rumour) <= member.key:
             member.rumour = None
-        self._acquit(member)
+        self._clear_suspicion(member)
         if member.state is MemberState.SUSPECT:
             member.suspicion = Suspicion(testimony=update.evidence[0], now_ns=now_ns, settings=self._settings)
             for testimony in update.evidence[1:]:
@@ -476,8 +476,8 @@ class Membership:
                 members.pop(member.name, None)
         self.digest.set(member.name, member.boot, member.incarnation, member.state)
 
-    def _acquit(self, member: Member) -> None:
-        """It is suspected no more, or anew."""
+    def _clear_suspicion(self, member: Member) -> None:
+        """Clear the member's suspicion and remove it from the index by witness."""
         for witness in () if member.suspicion is None else member.suspicion.witnesses:
             accused = self._accused.get(witness, {})
             accused.pop(member.name, None)
@@ -487,7 +487,7 @@ class Membership:
 
     def _remove(self, name: GatewayName) -> None:
         member = self._members.pop(name)
-        self._acquit(member)
+        self._clear_suspicion(member)
         del self._by_state[member.state][name]
         self.digest.discard(name)
 

@@ -1,9 +1,9 @@
-"""What members say to each other. Sealing and authentication happen below: the sender is known and true.
+"""The messages of the membership protocol.
 
-Who sends is one thing, whose word it is another: what a member says of itself, and what it testifies about
-others, carries its own signature through everybody's hands (`credentials`).
+The session layer encrypts packets and authenticates their sender. Updates are forwarded by other members, so
+a member's own data and each testimony also carry their author's signature (see `credentials`).
 
-Every packet names the boot of its sender, so that a restart shows in the first packet after it.
+Every packet has its sender's instance ID, so the first packet after a restart reveals the restart.
 """
 
 from __future__ import annotations
@@ -19,24 +19,24 @@ from gossipsa.swim.coordinates import COORDINATE_BYTES
 SIGNATURE_BYTES = 64
 """An Ed25519 signature (RFC 8032)."""
 IDENTITY_BYTES_MAX = 512
-"""An identity as it travels, whatever it consists of."""
+"""Maximum size of an encoded mesh identity."""
 METADATA_BYTES_MAX = 288
 EVIDENCE_MAX = 3
-"""Testimonies in one update."""
+"""Maximum number of testimonies in one update."""
 MESSAGES_MAX = 256
-"""Messages in one packet."""
+"""Maximum number of messages in one packet."""
 STATE_PARTS_MAX = 64
-"""Packets of one full state."""
+"""Maximum number of packets into which a full member list is split."""
 UPDATES_MAX = 8_192
-"""Updates in one packet: a full state, as large as it may be configured."""
+"""Maximum number of updates in one packet, enough for the largest configurable member list."""
 DIGEST_BUCKETS = 32
-"""Parts of the table that are compared one by one."""
+"""Number of buckets into which the member table is divided for comparison."""
 FINGERPRINT_BYTES = 8
 BOOT_TAG_BYTES = 4
 INCARNATION_MAX = 1 << 62
 """Far above what restarts and refutations reach, and still a MessagePack integer."""
 SILENT_MS_MAX = (1 << 16) - 1
-"""A minute, and for ever."""
+"""About a minute. This value also stands for any longer time."""
 
 Name = Annotated[GatewayName, Meta(min_length=1, max_length=64)]
 Boot = Annotated[BootId, Meta(min_length=BOOT_ID_BYTES, max_length=BOOT_ID_BYTES)]
@@ -46,7 +46,7 @@ Signature = Annotated[bytes, Meta(min_length=SIGNATURE_BYTES, max_length=SIGNATU
 
 
 class MemberState(IntEnum):
-    """What is believed of a member. Of two claims about one incarnation the greater one stays."""
+    """The state of a member. Of two updates about one incarnation, the one with the greater state wins."""
 
     ALIVE = 0
     SUSPECT = 1
@@ -54,7 +54,7 @@ class MemberState(IntEnum):
     LEFT = 3
 
     live: bool
-    """True for members that are probed and told the news."""
+    """True for ALIVE and SUSPECT. Live members are probed and receive gossip."""
 
     def __init__(self, value: int) -> None:
         self.live = value <= 1
@@ -107,7 +107,7 @@ class Update(
 
     @property
     def accuses(self) -> bool:
-        """True for what others say of a member, False for what it says itself."""
+        """True for a suspicion or verdict, False for an update that the member issued itself."""
         return self.state in (MemberState.SUSPECT, MemberState.FAILED)
 
 

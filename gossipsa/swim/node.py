@@ -1,4 +1,4 @@
-"""One member of the mesh with all its parts. Each is given the node, and keeps its own business private."""
+"""The container that connects the components of the membership protocol. They reach each other through it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from gossipsa.swim.targets import Circle, RandomSource, SiteRings, WatchList
 
 
 class Node:
-    """Builds the parts; `Swim` gives them their turns.
+    """Builds and holds the components of the local member. `Swim` drives them.
 
     Raises:
         ConfigurationError: the metadata is too long.
@@ -49,9 +49,9 @@ class Node:
         self.credentials = credentials
         self.site_of = site_of
         self.events: list[Event] = []
-        """What is to be reported at the end of the turn."""
+        """The events to report at the end of the turn."""
 
-        # What it knows, of itself and of the others.
+        # State of this member and the others.
         self.own = OwnClaim(
             name=name,
             boot=boot,
@@ -64,12 +64,12 @@ class Node:
         self.coordinates = CoordinateMap(random, members_max=settings.members_max)
         self.reachability = Reachability()
 
-        # How long it waits for the others.
+        # Adjustments to timeouts.
         self.health = LocalHealth(score_max=settings.health_max, late_allowed_ns=settings.stall_ns)
         self.hearing = Hearing(settings)
         self.flapping = Flapping(settings, self.events)
 
-        # To whom it speaks, and what it says.
+        # Choice of peers, outgoing packets and rate limits.
         self.rings = SiteRings(site_of(name), random)
         self.circle = Circle(name, site_of(name))
         self.watch = WatchList(settings, random)
@@ -85,7 +85,7 @@ class Node:
             senders_max=settings.members_max,
         )
 
-        # What it does.
+        # Protocol logic.
         self.verifier = Verifier(credentials, members_max=settings.members_max)
         self.evidence = Evidence(self)
         self.prober = Prober(settings)

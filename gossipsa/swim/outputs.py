@@ -1,4 +1,4 @@
-"""What the membership protocol wants done, and what it has to tell."""
+"""The outputs of the membership protocol: packets to send, and events."""
 
 from __future__ import annotations
 
@@ -19,33 +19,34 @@ class Way(Enum):
 
     @property
     def text(self) -> str:
-        """The path as messages name it."""
+        """The name of the path in messages for operators."""
         return {Way.DATAGRAMS_OUT: "outgoing UDP", Way.DATAGRAMS_IN: "incoming UDP", Way.STREAM: "TCP"}[self]
 
 
 class Send(msgspec.Struct, frozen=True, kw_only=True):
-    """Seal this packet and send it."""
+    """A request to encrypt and send a packet."""
 
     to: GatewayName
     packet: SwimPacket
     bulk: bool = False
-    """True if it needs a stream: it exceeds `encoded_bytes_max`, or tries the stream. It may get lost."""
+    """True if the packet must use TCP, because it exceeds `encoded_bytes_max`, tests TCP, or UDP is blocked.
+    Delivery is still not guaranteed."""
 
 
 class MemberJoined(msgspec.Struct, frozen=True, kw_only=True):
-    """A member is alive that was unknown, failed or gone."""
+    """A member that was unknown, had failed or had left is now alive."""
 
     name: GatewayName
     boot: BootId
 
 
 class MemberSuspected(msgspec.Struct, frozen=True, kw_only=True):
-    """Told at the first suspicion, and again when another witness joins it."""
+    """A member is suspected. Reported again for each additional witness."""
 
     name: GatewayName
     boot: BootId
     witnesses: int
-    """Members known to suspect it, each first hand."""
+    """The number of members that have testified against it."""
 
 
 class MemberRefuted(msgspec.Struct, frozen=True, kw_only=True):
@@ -56,23 +57,23 @@ class MemberRefuted(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberFailed(msgspec.Struct, frozen=True, kw_only=True):
-    """The verdict: this boot is taken for dead. It comes back with MemberJoined if that was wrong."""
+    """This instance is declared dead. If that was wrong, MemberJoined follows."""
 
     name: GatewayName
     boot: BootId
 
 
 class MemberLeft(msgspec.Struct, frozen=True, kw_only=True):
-    """The member said goodbye."""
+    """A member has announced that it is leaving the mesh."""
 
     name: GatewayName
     boot: BootId
 
 
 class MemberRestarted(msgspec.Struct, frozen=True, kw_only=True):
-    """A new boot of a known member: the old one is dead for certain.
+    """A known member has a new instance, so the old instance is certainly dead.
 
-    Comes before any other event about the new boot.
+    This precedes every other event about the new instance.
     """
 
     name: GatewayName
@@ -81,7 +82,7 @@ class MemberRestarted(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MetadataChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """A live member now says something else of itself, or moved to another endpoint."""
+    """A live member has changed its metadata or its endpoint."""
 
     name: GatewayName
     boot: BootId
@@ -89,16 +90,16 @@ class MetadataChanged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberHalfDead(msgspec.Struct, frozen=True, kw_only=True):
-    """A member is alive, and some ways to it are closed; told again when others are."""
+    """A member is alive, but some paths to it are blocked. Reported again when the set of paths changes."""
 
     name: GatewayName
     boot: BootId
     closed: tuple[Way, ...]
-    """At least one."""
+    """Never empty."""
 
 
 class MemberWhole(msgspec.Struct, frozen=True, kw_only=True):
-    """All ways to a half-dead member are open again."""
+    """All paths to a partially reachable member work again."""
 
     name: GatewayName
     boot: BootId
@@ -109,57 +110,57 @@ class UpdatesRefused(msgspec.Struct, frozen=True, kw_only=True):
 
     sender: GatewayName
     count: int
-    """0 if it was a request for our full state."""
+    """0 if a request was refused rather than updates."""
 
 
 class CoordinateRefused(msgspec.Struct, frozen=True, kw_only=True):
-    """A member says that it is where nothing can be."""
+    """A member reported an invalid network coordinate."""
 
     sender: GatewayName
     reason: str
 
 
 class ClaimsForged(msgspec.Struct, frozen=True, kw_only=True):
-    """Claims were dropped that are not signed by whom they name. The sender made them, or believed a liar."""
+    """Updates were dropped for invalid signatures. The sender forged them, or forwarded them unverified."""
 
     sender: GatewayName
     count: int
 
 
 class MemberFlapping(msgspec.Struct, frozen=True, kw_only=True):
-    """The member keeps failing and returning, or being suspected: suspicions of it are slower from now on."""
+    """A member repeatedly fails and returns, or is suspected. Its suspicions now use the maximum timeout."""
 
     name: GatewayName
 
 
 class MemberSteady(msgspec.Struct, frozen=True, kw_only=True):
-    """The member was flapping, and has been calm for long enough."""
+    """A member has stopped flapping."""
 
     name: GatewayName
 
 
 class NameClash(msgspec.Struct, frozen=True, kw_only=True):
-    """Somebody else speaks under our own name: two hosts share an identity. Told once for each boot."""
+    """Another running host uses our name and mesh identity. Reported once per instance."""
 
     boot: BootId
 
 
 class NameLost(msgspec.Struct, frozen=True, kw_only=True):
-    """The other host under our name is the newer one: we have left the protocol, and stay silent."""
+    """A newer host has taken over our name. This instance no longer takes part in the protocol."""
 
     successor: BootId
 
 
 class MemberYielded(msgspec.Struct, frozen=True, kw_only=True):
-    """Of two hosts under a member's name one gave it up: it hears nothing any more."""
+    """One of two hosts that used a member's name has given it up, and no longer processes packets."""
 
     name: GatewayName
     boot: BootId
-    """Of the host that is silent now."""
+    """The instance that gave up the name."""
 
 
 class Stalled(msgspec.Struct, frozen=True, kw_only=True):
-    """Our own timer came late. Pending probes start again, and suspicions are prolonged by as much."""
+    """A local timer fired late. Probes in progress restart, and suspicions are extended by the delay."""
 
     late_ns: int
 

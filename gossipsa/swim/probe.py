@@ -1,8 +1,8 @@
-"""Probing: several pings spaced over the waiting time, then relays, then silence is a fact.
+"""Probes: a series of pings to one target, backed by indirect pings through relays and by a ping over TCP.
 
-A probe ends with the first answer to any of its pings, its own or a relay's. The gaps between pings are run
-time of this daemon, not of the clock: after a late timer the next ping waits a whole gap again, so that a
-stall uses up one attempt and not the probe.
+A probe succeeds with the first answer to any of its pings, and fails when its attempts are used up. Each gap
+is measured from when the previous ping was actually sent, so a local stall costs one attempt rather than the
+whole probe.
 """
 
 from __future__ import annotations
@@ -17,52 +17,52 @@ from gossipsa.swim.reachability import Transport
 from gossipsa.swim.settings import SwimSettings
 
 OUTSTANDING_MAX = 8_192
-"""Sequences for which an answer is still recognised."""
+"""Maximum number of sequence numbers that await an answer."""
 RESTARTS_MAX = 2
-"""Times that one probe starts again after stalls."""
+"""How often one probe may restart after local stalls."""
 REQUESTERS_MAX = 16
-"""Members for which one probe is made at once."""
+"""Maximum number of members on whose behalf one probe runs."""
 
 Post = tuple[GatewayName, Message]
-"""A message and whom it goes to."""
+"""A receiver and the message for it."""
 
 
 class Probe(msgspec.Struct, kw_only=True):
-    """One target, asked until it answers or the attempts are used up."""
+    """The state of a probe in progress."""
 
     target: GatewayName
     ack_wait_ns: int
     gap_ns: int
     accuse: bool
-    """True if it is our own: then relays are asked, and its failure raises a suspicion."""
+    """True for our own probe, which uses relays and raises a suspicion if it fails."""
     locate: bool = False
-    """True if the answers are to say where the target is."""
+    """True to request the target's network coordinate."""
     stream_attempt: int = 0
-    """The attempt with which the stream is asked too; 0: never."""
+    """The attempt that also pings over TCP; 0 for none."""
     attempts: int = 0
-    """Pings sent since it started, or started again."""
+    """Pings sent since the probe started or restarted."""
     next_step_ns: int = 0
     restarts: int = 0
-    """How often it started again because we were stalled."""
+    """How often the probe has restarted after a local stall."""
     extended: bool = False
-    """It was given a second run, because no relay was heard in the first."""
+    """True if the probe got a second run because no relay responded in the first."""
     relays: list[GatewayName] = msgspec.field(default_factory=list)
-    """Relays asked."""
+    """The relays that were asked."""
     nacks: dict[GatewayName, None] = msgspec.field(default_factory=dict)
-    """Relays that said they got no answer: they hear us, and we hear them."""
+    """The relays that sent a Nack, which shows that our own connectivity works."""
     requesters: dict[GatewayName, int] = msgspec.field(default_factory=dict)
-    """Members that asked us for this probe, with their sequences."""
+    """The members that requested this probe, with the sequence numbers of their requests."""
     nack_ns: int | None = None
-    """When the requesters are to be told that there is no answer yet."""
+    """When to send the requesters a Nack if the target has not answered."""
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """What an Ack was the answer to."""
+    """The result of matching an Ack to its ping."""
 
     rtt_ns: int
     transport: Transport
     probe: Probe | None
-    """The probe it ended; None if that had ended before, or the ping was no part of one."""
+    """The probe that the Ack ended; None if no probe of the sender was in progress."""
 
 
 class _Outstanding(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,10 +74,10 @@ class _Outstanding(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Prober:
-    """All probes under way, at most one a target.
+    """Runs the probes in progress, at most one per target.
 
     Attributes:
-        probes: by target.
+        probes: the probes by target.
     """
 
     def __init__(self, settings: SwimSettings) -> None:
@@ -86,9 +86,9 @@ class Prober:
         self._outstanding: dict[int, _Outstanding] = {}
         self._lapsed: list[tuple[GatewayName, Transport]] = []
         self._streams_tried: dict[GatewayName, int] = {}
-        """The sequence of the last unanswered ping over each stream."""
+        """The sequence number of the last unanswered TCP ping, by target."""
         self._vouchers: dict[GatewayName, GatewayName] = {}
-        """By target: the relay whose word alone ended the last probe of it."""
+        """By target, the relay whose IndirectAck ended the last probe."""
         self._sequence = 0
 
     def __contains__(self, target: GatewayName) -> bool:
@@ -104,21 +104,21 @@ class Prober:
         return due_ns
 
     def ping(self, target: GatewayName, *, now_ns: int, locate: bool = False) -> tuple[GatewayName, Ping]:
-        """A single ping, no part of a probe."""
+        """Return a single ping whose answer is expected, without starting a probe."""
         return (target, Ping(sequence=self._expect(target, target, now_ns), locate=locate))
 
     def stream_ping(self, target: GatewayName, *, now_ns: int) -> Post:
-        """A single ping over the stream."""
+        """Return a single ping to send over TCP."""
         sequence = self._expect(target, target, now_ns, Transport.STREAM)
         self._streams_tried[target] = sequence
         return (target, StreamPing(sequence=sequence))
 
     def tries_stream(self, target: GatewayName) -> bool:
-        """True while a ping over the stream may still be answered."""
+        """Return True while a TCP ping to the target awaits its answer."""
         return target in self._streams_tried
 
     def take_lapsed(self) -> list[tuple[GatewayName, Transport]]:
-        """Targets that left a ping unanswered for `late_ack_ns`, once for each ping."""
+        """Return and clear the target and transport of each ping that was unanswered for `late_ack_ns`."""
         lapsed, self._lapsed = self._lapsed, []
         return lapsed
 
@@ -133,11 +133,11 @@ class Prober:
         locate: bool = False,
         stream_attempt: int = 0,
     ) -> list[Post]:
-        """Probe a target now; joins the probe that is under way, if there is one.
+        """Start a probe, or join the one in progress for this target.
 
         Args:
-            ack_wait_ns: time within which this target usually answers.
-            multiplier: local health; stretches the waits.
+            ack_wait_ns: the time within which this target usually answers.
+            multiplier: the local health multiplier, which stretches the waits.
             accuse: see `Probe.accuse`.
             locate: see `Probe.locate`.
             stream_attempt: see `Probe.stream_attempt`.
@@ -171,7 +171,7 @@ class Prober:
         multiplier: int,
         now_ns: int,
     ) -> list[Post]:
-        """Probe a target for somebody else."""
+        """Probe a target on behalf of `requester`."""
         posts = self.start(
             target, ack_wait_ns=ack_wait_ns, multiplier=multiplier, accuse=False, now_ns=now_ns
         )
@@ -192,7 +192,11 @@ class Prober:
         now_ns: int,
         transport: Transport = Transport.DATAGRAM,
     ) -> tuple[Answer | None, list[Post]]:
-        """A ping was answered; tells those for whom we asked. None if we never asked, or too long ago."""
+        """Match an Ack to its ping and end the probe.
+
+        Returns:
+            The answer (None if the ping is unknown or expired), and IndirectAcks for the requesters.
+        """
         asked = self._outstanding.get(sequence)
         if (
             asked is None
@@ -213,10 +217,10 @@ class Prober:
         return Answer(rtt_ns=max(0, now_ns - asked.sent_ns), transport=transport, probe=probe), posts
 
     def relayed(self, relay: GatewayName, sequence: int) -> GatewayName | None:
-        """A relay reports that its target answered; returns the target, None if that counts for nothing.
+        """Process an IndirectAck. Return the target that answered, or None if the report is ignored.
 
-        It counts for nothing if we did not ask, and if the last probe of a silent target ended by this
-        relay's word too while others could be asked: one liar saves a dead member once.
+        A report is ignored if we did not request it. It is also ignored if the same relay ended the previous
+        probe and other relays were asked, so one lying relay can cover for a dead member only once.
         """
         asked = self._outstanding.get(sequence)
         if asked is None or asked.asked != relay or asked.target == relay:
@@ -234,7 +238,7 @@ class Prober:
         return asked.target
 
     def nacked(self, relay: GatewayName, sequence: int) -> None:
-        """A relay reports that its target has not answered yet."""
+        """Record a relay's report that the target has not answered yet."""
         asked = self._outstanding.get(sequence)
         if asked is None or asked.asked != relay:
             return
@@ -243,13 +247,13 @@ class Prober:
             probe.nacks[relay] = None
 
     def cancel(self, target: GatewayName) -> None:
-        """Its member is gone, or known to be alive."""
+        """Stop the probe of a target, if there is one."""
         self.probes.pop(target, None)
 
     def restart(self, *, now_ns: int) -> None:
-        """We were stalled: every probe under way starts again, since answers may wait unread."""
+        """Restart the probes in progress after a local stall, because answers may be waiting unread."""
         for probe in self.probes.values():
-            # Bounded: a host that is always late still has to find the dead.
+            # Restarts are limited, so that a host that is always late still detects failures.
             if probe.restarts < RESTARTS_MAX:
                 probe.restarts += 1
                 probe.attempts = 0
@@ -258,7 +262,7 @@ class Prober:
     def due(
         self, *, relays_for: Callable[[GatewayName], list[GatewayName]], now_ns: int
     ) -> tuple[list[Post], list[Probe]]:
-        """Take the steps whose time has come.
+        """Advance the probes whose next step is due.
 
         Args:
             relays_for: chooses members to ask for an indirect probe of a target.
@@ -285,7 +289,7 @@ class Prober:
         return posts, failed
 
     def _extend(self, probe: Probe, relays_for: Callable[[GatewayName], list[GatewayName]]) -> bool:
-        """Give a probe a second run if no relay was heard: perhaps it is we who are not."""
+        """Give a probe a second run if no relay responded, because the fault may be local."""
         if not probe.accuse or probe.extended or probe.nacks or not self._settings.relay_attempts:
             return False
         if not self._settings.second_look:

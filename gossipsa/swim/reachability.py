@@ -1,16 +1,15 @@
-"""Which ways to a living member are open: half-dead members are found, and said.
+"""Detection of partially reachable ("half-dead") members.
 
-A member may answer on streams and not by datagrams, or the other way round, or hear us and not be heard. Each
-kind of ping is a trial of its way: answered, or lapsed. A way closes after many trials in a row that lapsed
-and opens again after a few that were answered, so that loss closes nothing. What a datagram's way lacks, the
-way there or the way back, follows from what else was heard: datagrams of the member itself, and its word, on
-the stream, that ours reach it.
+A member may be reachable over TCP but not UDP, over UDP but not TCP, or in only one direction. Every ping is
+a trial of its transport, and is either answered or lapses (times out). A path (`Way`) closes after many
+consecutive timeouts and reopens after a few answers, so ordinary packet loss does not close it. The blocked
+direction of UDP is inferred from the datagrams that we receive, and from the member's report over TCP of when
+it last received ours.
 
-Datagrams are tried by every probe; the stream is tried when nothing else is heard, now and then to members
-whose state goes over it, and each round where something seems to be closed (`WayChecks`).
+Every probe tests UDP. TCP is tested when a probe's first pings go unanswered, and periodically to the members
+that share client state with us. A path that seems blocked is tested in every protocol period (`WayChecks`).
 
-A half-dead member stays alive. A dead one is no concern of this module: the verdict is that of
-`failure_detection`.
+A partially reachable member stays alive. Only `failure_detection` declares members dead.
 """
 
 from __future__ import annotations
@@ -31,21 +30,21 @@ if TYPE_CHECKING:
 
 
 class Transport(Enum):
-    """What a trial tried: there and back."""
+    """The transport whose round trip a ping tests: UDP or TCP."""
 
     DATAGRAM = "datagram"
     STREAM = "stream"
 
 
 class Standing(Enum):
-    """What is believed of one transport to one member."""
+    """The state of one transport to one member."""
 
     OPEN = "open"
     DOUBTED = "doubted"
-    """The last trials lapsed; not enough of them."""
+    """The latest pings timed out, but too few to close the path."""
     CLOSED = "closed"
     RETURNING = "returning"
-    """The last trials were answered; not enough of them."""
+    """The latest pings were answered, but too few to reopen the path."""
 
 
 TRANSITIONS: Mapping[tuple[Standing, bool], tuple[Standing, Standing]] = {
@@ -58,25 +57,25 @@ TRANSITIONS: Mapping[tuple[Standing, bool], tuple[Standing, Standing]] = {
     (Standing.RETURNING, True): (Standing.RETURNING, Standing.OPEN),
     (Standing.RETURNING, False): (Standing.CLOSED, Standing.CLOSED),
 }
-"""By standing, and whether a trial was answered: the standing then, and that after enough alike in a row."""
+"""Maps (state, ping answered) to (next state, next state once the run of equal results is long enough)."""
 
 LAPSES_TO_CLOSE: Mapping[Transport, int] = {Transport.DATAGRAM: 16, Transport.STREAM: 4}
-"""At 25 % loss each way, 16 pings in a row are lost once in half a million; streams repeat by themselves."""
+"""At 25% loss in each direction, 16 consecutive pings are lost once in 500,000. TCP retransmits by itself."""
 ANSWERS_TO_OPEN = 3
 LAPSES_TO_CHECK: Mapping[Transport, int] = {Transport.DATAGRAM: 4, Transport.STREAM: 1}
-"""Lapses in a row from which on a way is tried each round, whoever's turn it is."""
+"""Consecutive timeouts after which a path is tested in every protocol period."""
 RECENT_NS = 5 * SECOND_NS
-"""How long a one-way sign counts. While a way is doubted, both sides try it much more often."""
+"""How long evidence that one direction works stays valid. Both sides test a doubted path far more often."""
 
 
 class _Trials(msgspec.Struct):
     standing: Standing = Standing.OPEN
     run: int = 0
-    """Trials alike, in a row."""
+    """The number of consecutive pings with the same result."""
     answered: bool = True
-    """How the last one ended."""
+    """The result of the last ping."""
     doubted_ns: int = 0
-    """When the first trial lapsed since it was open."""
+    """The time of the first timeout since the path was last open."""
 
     def end(self, *, answered: bool, lapses_max: int, now_ns: int) -> None:
         if self.standing is Standing.OPEN and not answered:
@@ -92,54 +91,54 @@ class _Ways(msgspec.Struct):
         default_factory=lambda: {transport: _Trials() for transport in Transport}
     )
     heard_ns: int = NEVER_NS
-    """Last datagram from it."""
+    """When we last received a datagram from the member."""
     heard_us_ns: int = NEVER_NS
-    """Its last word that our datagrams reach it."""
+    """When the member last received a datagram from us, according to its report."""
     told: frozenset[Way] = frozenset()
 
 
 class Reachability:
-    """The ways to each member that was ever tried; forgotten with the member."""
+    """The state of the paths to each member that has been tested."""
 
     def __init__(self) -> None:
         self._ways: dict[GatewayName, _Ways] = {}
         self._troubled: dict[GatewayName, None] = {}
-        """Those with a way that is not open."""
+        """The members with a path that is not open."""
         self._touched: dict[GatewayName, None] = {}
 
     @property
     def is_troubled(self) -> bool:
-        """True while any way is not open."""
+        """True while any path is not open."""
         return bool(self._troubled)
 
     def closed(self, name: GatewayName) -> frozenset[Way]:
-        """The ways that were told to be closed."""
+        """Return the paths that were last reported as closed."""
         ways = self._ways.get(name)
         return frozenset() if ways is None else ways.told
 
     def is_open(self, name: GatewayName, transport: Transport) -> bool:
-        """False once a way is closed, until it is open again for certain."""
+        """Return False from when a transport closes until it has fully reopened."""
         if name not in self._troubled:
             return True
         return self._ways[name].trials[transport].standing in (Standing.OPEN, Standing.DOUBTED)
 
     def silent_ns(self, name: GatewayName, *, now_ns: int) -> int:
-        """Since a datagram of this member reached us last; very long if none ever did."""
+        """Return the time since the member's last datagram; very large if there was none."""
         ways = self._ways.get(name)
         return now_ns - (NEVER_NS if ways is None else ways.heard_ns)
 
     def heard(self, name: GatewayName, *, now_ns: int) -> None:
-        """A datagram of the member arrived."""
+        """Record that a datagram arrived from the member."""
         self._of(name).heard_ns = now_ns
 
     def heard_us(self, name: GatewayName, *, at_ns: int) -> None:
-        """The member says, on the stream, when a datagram of ours reached it last."""
+        """Record when the member last received a datagram from us, as it reported over TCP."""
         self._of(name).heard_us_ns = at_ns
 
     def tried(self, name: GatewayName, transport: Transport, *, answered: bool, now_ns: int) -> None:
-        """A trial ended."""
+        """Record the result of a ping."""
         if answered and name not in self._troubled:
-            # All its ways are open, and stay so.
+            # Fast path: all paths to this member are open and stay open.
             return
         ways = self._of(name)
         ways.trials[transport].end(answered=answered, lapses_max=LAPSES_TO_CLOSE[transport], now_ns=now_ns)
@@ -152,12 +151,12 @@ class Reachability:
         self._touched[name] = None
 
     def forget(self, name: GatewayName) -> None:
-        """It failed or left: what was known is of no use."""
+        """Discard the state of a member that failed or left."""
         for table in (self._ways, self._troubled, self._touched):
             table.pop(name, None)
 
     def forgive(self) -> None:
-        """We were stalled: lapses may be answers that wait unread."""
+        """Discount recent timeouts after a local stall, because the answers may be waiting unread."""
         for name in tuple(self._troubled):
             for trials in self._ways[name].trials.values():
                 if not trials.answered:
@@ -166,7 +165,7 @@ class Reachability:
                     trials.standing, trials.answered = Standing.OPEN, True
 
     def take_checks(self, transport: Transport, count: int) -> list[GatewayName]:
-        """Members whose way is to be tried now, in turn."""
+        """Return up to `count` members whose path needs a test, in round-robin order."""
         taken: list[GatewayName] = []
         for name in tuple(self._troubled):
             if len(taken) == count:
@@ -179,7 +178,8 @@ class Reachability:
         return taken
 
     def take_changes(self, *, now_ns: int) -> list[tuple[GatewayName, frozenset[Way]]]:
-        """Members of which something else is to be told than was: the ways that are closed now."""
+        """Return each member whose set of closed paths has changed since the last report, with the
+        new set."""
         touched, self._touched = self._touched, {}
         changes = []
         for name in touched:
@@ -206,7 +206,7 @@ class Reachability:
         if datagrams.standing is not Standing.RETURNING:
             closed -= {Way.DATAGRAMS_OUT, Way.DATAGRAMS_IN}
         if datagrams.standing is Standing.CLOSED:
-            # One direction at least, and both unless there is a younger sign of one.
+            # At least one direction is blocked. Report both unless there is recent evidence for just one.
             since_ns = max(now_ns - RECENT_NS, datagrams.doubted_ns)
             out_open, in_open = ways.heard_us_ns >= since_ns, ways.heard_ns >= since_ns
             if in_open or not out_open:
@@ -217,13 +217,13 @@ class Reachability:
 
 
 WAYS_CHECKED_PER_ROUND = 4
-"""Members asked out of turn each round, over each transport, because it seems to be closed."""
+"""Extra pings per protocol period and transport, to members whose path seems blocked."""
 STREAMS_SHARED_MAX = 16
-"""Members whose streams are tried at each check because state goes over them; more are ignored."""
+"""Maximum number of members whose TCP path is tested periodically because it carries client state."""
 
 
 class WayChecks:
-    """Tries ways, takes in how the trials ended, and reports members that are half dead or whole again."""
+    """Tests paths, records the results, and reports members that become partially or fully reachable."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -234,26 +234,26 @@ class WayChecks:
         self._streams_due_ns = 0
 
     def begin(self, *, now_ns: int) -> None:
-        """Start the beat of the checks of streams."""
+        """Schedule the first periodic TCP check."""
         self._streams_due_ns = now_ns + self._node.settings.stream_check_interval_ns
 
     def share_streams(self, names: Collection[GatewayName]) -> None:
-        """State goes over the streams to these; the first STREAMS_SHARED_MAX of them."""
+        """Set the members that share client state with us. Only the first STREAMS_SHARED_MAX are tested."""
         self._streams_shared = tuple(names)[:STREAMS_SHARED_MAX]
 
     def stream_attempt(self, name: GatewayName) -> int:
-        """With which ping of a probe the stream is tried: the first already, if no datagrams pass."""
+        """Return the attempt of a probe that also uses TCP: the first one if UDP is blocked."""
         if self._reachability.is_open(name, Transport.DATAGRAM):
             return self._node.settings.stream_attempt
         return min(1, self._node.settings.stream_attempt)
 
     def check(self, *, now_ns: int) -> None:
-        """Try the ways that seem to be closed, and now and then the streams that carry state."""
+        """Test the paths that seem blocked and, periodically, the TCP paths that carry client state."""
         silent = self._reachability.take_checks(Transport.DATAGRAM, WAYS_CHECKED_PER_ROUND)
         for name in silent:
             if self._members.live(name) and name not in self._prober:
                 self._node.outbox.post(*self._prober.ping(name, now_ns=now_ns))
-        # The word of the other side, over the stream, tells which direction is closed.
+        # Also ping these members over TCP: the StreamAck shows which direction of UDP is blocked.
         tried = [*silent, *self._reachability.take_checks(Transport.STREAM, WAYS_CHECKED_PER_ROUND)]
         if now_ns >= self._streams_due_ns:
             self._streams_due_ns = now_ns + self._node.settings.stream_check_interval_ns
@@ -267,29 +267,29 @@ class WayChecks:
                 self._node.outbox.post(*self._prober.stream_ping(name, now_ns=now_ns))
 
     def handle_stream_ping(self, sender: GatewayName, ping: StreamPing, *, now_ns: int) -> None:
-        """Say, over the stream, when a datagram of the sender reached us last."""
+        """Answer over TCP with the time since the sender's last datagram."""
         silent_ms = self._reachability.silent_ns(sender, now_ns=now_ns) // MILLISECOND_NS
         self._node.outbox.post(
             sender, StreamAck(sequence=ping.sequence, silent_ms=min(silent_ms, SILENT_MS_MAX))
         )
 
     def hear_datagram(self, sender: GatewayName, *, now_ns: int) -> None:
-        """A ping or an answer arrived as a datagram."""
+        """Record that a Ping or Ack arrived over UDP."""
         if self._members.live(sender):
             self._reachability.heard(sender, now_ns=now_ns)
 
     def datagram_answered(self, sender: GatewayName, *, now_ns: int) -> None:
-        """A trial with a datagram ended well."""
+        """Record that a UDP ping was answered."""
         self._reachability.tried(sender, Transport.DATAGRAM, answered=True, now_ns=now_ns)
 
     def stream_answered(self, sender: GatewayName, ack: StreamAck, *, now_ns: int) -> None:
-        """A trial of the stream ended well, and says whether our datagrams arrive."""
+        """Record that a TCP ping was answered, and when the member last received a datagram from us."""
         self._reachability.tried(sender, Transport.STREAM, answered=True, now_ns=now_ns)
         if ack.silent_ms < SILENT_MS_MAX:
             self._reachability.heard_us(sender, at_ns=now_ns - ack.silent_ms * MILLISECOND_NS)
 
     def judge(self, *, now_ns: int) -> None:
-        """Take in the trials that nobody answered, and report what has changed."""
+        """Record the pings that timed out, and report changes in reachability."""
         for name, transport in self._prober.take_lapsed():
             if self._members.live(name):
                 self._reachability.tried(name, transport, answered=False, now_ns=now_ns)

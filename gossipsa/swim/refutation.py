@@ -1,19 +1,21 @@
-"""What we say of ourselves, signed, and what we do about claims about us: refute them, outbid other boots of
-our name, or yield to one.
+"""The local member's own signed update, the refutation of accusations, and the resolution of name conflicts.
 
-Two hosts may have one identity, and exactly one of them keeps the name. Another boot of our name, under our
-own signature, is mostly our own last run. Only what it says after it can have heard of us shows that it
-lives. Words say which boot they replace (`Update.succeeds`), and this decides, whoever hears what first:
+If two hosts use one mesh identity, exactly one must keep the name. A validly signed update from another
+instance of our name is usually from our own previous run. That instance is known to be running only if it
+reacts to our updates. Each update names the instance that it replaces (`Update.succeeds`), which gives the
+same outcome in any order of delivery. On seeing another instance with a higher incarnation:
 
-- A boot that is young, and hears of another one, replaces it by name: it is the newer one.
-- A boot that is not, and hears words above its own, speaks above them without replacing anybody: they may be
-  those of a dead boot, kept on the other side of a partition. If it hears of that boot above itself again, it
-  is alive, and is replaced by name.
-- A boot that hears that it was replaced, by words above its own, yields: it says so once, and is silent.
+- A recently started instance assumes that it is the newer one. It raises its incarnation above the other's
+  (outbids it), and names the other as replaced.
+- An older instance outbids it without naming it, since the update may be from a dead instance and have
+  survived behind a partition. If the other instance outbids it again, that one is running, and is named as
+  replaced.
+- An instance that the update names as replaced yields: it announces this once and stops sending.
 
-Words only grow, and a boot yields only to higher words that name it: never both yield. Of two, each outbids
-the other one once by either way: it ends. Among more, words that replace one may be overtaken by words that
-replace another, and are said again.
+Incarnations only grow, and an instance yields only to a higher update that names it, so two instances never
+both yield. Between two instances the exchange ends after each has outbid the other at most once in each way.
+With more, an update that replaces one instance may be superseded by one that replaces another, and is then
+issued again.
 """
 
 from __future__ import annotations
@@ -39,15 +41,16 @@ if TYPE_CHECKING:
     from gossipsa.swim.node import Node
 
 RESTART_STEP = 1 << 20
-"""A boot starts at the next multiple of this: above every refutation of the boot before it, known or not."""
+"""A new instance jumps to the next multiple of this, above any refutation by its predecessor, known
+or not."""
 
 REFUTATIONS_BURST = 32
 REFUTATIONS_PER_SECOND = 4
-"""What one sender can make us say anew; and how often we outbid other boots of our name."""
+"""Rate limit for refutations per sender, and for outbidding other instances of our name."""
 
 
 class OwnClaim:
-    """Our own entry in everybody's table. Nobody else raises its incarnation."""
+    """The local member's own update. No other member raises its incarnation."""
 
     def __init__(
         self,
@@ -92,7 +95,7 @@ class OwnClaim:
         return Endpoint(ip_address(self._update.address), self._update.port)
 
     def update(self) -> Update:
-        """Our words, complete."""
+        """Return our complete update, signing it if it has changed."""
         if not self._is_signed:
             self._update = msgspec.structs.replace(
                 self._update,
@@ -103,10 +106,10 @@ class OwnClaim:
         return self._update
 
     def describe(self, metadata: bytes) -> bool:
-        """Say something else of ourselves; False if it is what we say already.
+        """Change our metadata. Return False if it is unchanged.
 
         Raises:
-            ConfigurationError: longer than METADATA_BYTES_MAX.
+            ConfigurationError: the metadata is longer than METADATA_BYTES_MAX.
         """
         if _checked(metadata) == self.metadata:
             return False
@@ -114,7 +117,7 @@ class OwnClaim:
         return True
 
     def move_to(self, endpoint: Endpoint) -> bool:
-        """Say that we are reached elsewhere; False if that is what we say already."""
+        """Change our advertised endpoint. Return False if it is unchanged."""
         address, port = endpoint.address.packed, endpoint.port
         if (address, port) == (self._update.address, self._update.port):
             return False
@@ -122,15 +125,15 @@ class OwnClaim:
         return True
 
     def reintroduce(self) -> None:
-        """Say the same under the identity that we have now."""
+        """Raise the incarnation, so that the update is reissued with our current mesh identity."""
         self._say(incarnation=self.incarnation + 1)
 
     def leave(self) -> None:
-        """Say goodbye: nothing is refuted from now on."""
+        """Change our state to LEFT. Accusations are no longer refuted."""
         self._say(state=MemberState.LEFT)
 
     def refute(self, accusation: Update, sender: GatewayName, *, now_ns: int) -> bool:
-        """Answer a suspicion or verdict about our words of now; False if it is about others, or too many."""
+        """Raise the incarnation to refute an accusation. Return False if it is stale or rate-limited."""
         if self.left or (accusation.boot, accusation.incarnation) != (self._update.boot, self.incarnation):
             return False
         if self.incarnation >= INCARNATION_MAX or not self._accusers.take(sender, 1, now_ns):
@@ -139,10 +142,10 @@ class OwnClaim:
         return True
 
     def outbid(self, words: Update, *, succeeding: bool, now_ns: int) -> bool:
-        """Speak above another boot of our name; False if that is not possible, or too often.
+        """Raise the incarnation above another instance's. Return False if impossible or rate-limited.
 
         Args:
-            succeeding: name it as the boot that we replace.
+            succeeding: also name that instance as the one that we replace.
         """
         if self.left or words.incarnation + RESTART_STEP > INCARNATION_MAX:
             return False
@@ -167,26 +170,26 @@ def _checked(metadata: bytes) -> bytes:
 
 
 YOUNG_NS = 5 * SECOND_NS
-"""Age up to which a boot takes others of its name for its predecessors."""
+"""The age up to which an instance treats other instances of its name as its predecessors."""
 RIVALS_MAX = 16
-"""Other boots of our name that are remembered, and told."""
+"""Maximum number of other instances of our name that are remembered."""
 
 
 class Answer(Enum):
-    """What to do about words of another boot of our name, which are above ours."""
+    """The response to an update from another instance of our name that has a higher incarnation."""
 
     REPLACE = "replace"
-    """Outbid it, and say that we replace it."""
+    """Outbid the instance and name it as replaced."""
     OUTBID = "outbid"
-    """Outbid it, and see whether it lives."""
+    """Outbid the instance and wait to see whether it is running."""
     CLASH = "clash"
-    """It lives: outbid it, and say that we replace it."""
+    """The instance is running: report the conflict, outbid it and name it as replaced."""
     YIELD = "yield"
-    """It replaced us."""
+    """The instance has replaced us: give up the name."""
 
 
 class NameRivals:
-    """Other boots of our own name, as one boot meets them."""
+    """Tracks the other instances of our name that this instance has seen."""
 
     def __init__(self, boot: BootId) -> None:
         self._boot = boot
@@ -194,15 +197,15 @@ class NameRivals:
         self._outbid: dict[BootId, None] = {}
         self._told: dict[BootId, None] = {}
         self.successor: BootId | None = None
-        """The boot to which we have yielded."""
+        """The instance to which we have given up the name."""
 
     def begin(self, now_ns: int) -> None:
-        """Our first turn: we are young."""
+        """Record the start of this instance, from which YOUNG_NS counts."""
         if self._began_ns is None:
             self._began_ns = now_ns
 
     def answer(self, words: Update, *, now_ns: int) -> Answer:
-        """Decide about words above ours, whose signature is good."""
+        """Choose the response to another instance's verified update that supersedes ours."""
         if words.succeeds == self._boot:
             self.successor = words.boot
             return Answer.YIELD
@@ -217,7 +220,7 @@ class NameRivals:
         return boot in self._told
 
     def clashes(self, boot: BootId) -> bool:
-        """True if this boot, which is alive, was not told yet."""
+        """Record a conflict with a running instance. Return True if it has not been reported yet."""
         if boot in self._told:
             return False
         _remember(self._told, boot)
@@ -231,13 +234,13 @@ def _remember(boots: dict[BootId, None], boot: BootId) -> None:
 
 
 YIELDING_TOLD_MAX = 8
-"""Members told that we yield our name; each tells the host that keeps it."""
+"""Number of members that we notify when we give up our name. Each notifies the host that keeps it."""
 FAREWELL_PASSES = 4
-"""How often each tells it: packets get lost, and some still go to the host that is silent now."""
+"""How often a member forwards that notice. Packets may be lost, or still go to the host that yielded."""
 
 
 class Refutation:
-    """Answers what others say of us, and what another host says in our name."""
+    """Handles updates about the local member: accusations, and updates from other instances of our name."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -245,35 +248,36 @@ class Refutation:
 
     @property
     def name_lost(self) -> bool:
-        """True once we have yielded our name to another boot."""
+        """True once we have given up our name to another instance."""
         return self._rivals.successor is not None
 
     def begin(self, *, now_ns: int) -> None:
-        """Our first turn: our youth begins."""
+        """Record the start of this instance."""
         self._rivals.begin(now_ns)
 
     def answer(self, claim: Update, sender: GatewayName, *, now_ns: int) -> None:
-        """Somebody claims something about us."""
+        """Respond to an update about ourselves."""
         ours = self._node.own.update()
         if self.name_lost:
             return
         if claim.boot != self._node.boot and claim.complete and claim.incarnation >= ours.incarnation:
             self._answer_rival(claim, sender, now_ns)
         elif claim.boot != self._node.boot or (claim.accuses and claim.incarnation < ours.incarnation):
-            # Out of date already: the sender missed our answer.
+            # The update is stale, so the sender has missed our current one.
             self._node.outbox.tell(sender, ours)
         elif claim.accuses and claim.incarnation == ours.incarnation:
             self._answer_accusation(claim, sender, now_ns)
 
     def tell_clash(self, boot: BootId) -> None:
-        """Report, once, that another boot of our name is alive."""
+        """Report, once per instance, that another instance of our name is running."""
         if self._rivals.clashes(boot):
             self._node.events.append(NameClash(boot=boot))
 
     def handle_yielding(self, sender: GatewayName, boot: BootId, farewell: Yielding) -> None:
-        """A host gave its name up: the one that keeps it is to be told that there was another one.
+        """Store a host's notice that it gave up its name, to forward to the host that keeps the name.
 
-        Not at once: our session under this name may be the one with the host that gave it up.
+        The notice is not forwarded at once, because our session for this name may still be with the host that
+        gave it up.
         """
         member = self._node.members.get(sender)
         if member is not None and member.boot != boot:
@@ -281,7 +285,8 @@ class Refutation:
             member.rival, member.rival_passes = Yielded(boot=boot, signature=farewell.signature), 0
 
     def pass_on_farewell(self, member: Member) -> None:
-        """A packet of the boot that keeps its name arrived: it is there, and hears us."""
+        """Forward a stored Yielded notice, now that a packet has arrived from the instance that kept the
+        name."""
         if member.rival is not None and member.rival.boot != member.boot:
             self._node.outbox.post(member.name, member.rival)
             member.rival_passes += 1
@@ -289,7 +294,7 @@ class Refutation:
                 member.rival = None
 
     def handle_yielded(self, sender: GatewayName, yielded: Yielded, *, now_ns: int) -> None:
-        """Another boot of our name gave way to us."""
+        """Verify and report a notice that another instance gave up our name to us."""
         statement = statements.yielding(self._node.name, yielded.boot, self._node.boot)
         if self._rivals.is_told(yielded.boot):
             return
@@ -305,7 +310,7 @@ class Refutation:
         self._node.outbox.tell(sender, self._node.own.update())
 
     def _answer_rival(self, claim: Update, sender: GatewayName, now_ns: int) -> None:
-        """Another boot of our name: our last run, or somebody else."""
+        """Respond to an update from another instance of our name: our previous run, or another host."""
         ours, words = self._node.own.update(), words_of(claim)
         if (words.incarnation, words.boot) < (ours.incarnation, ours.boot):
             self._node.outbox.tell(sender, ours)

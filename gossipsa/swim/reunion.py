@@ -1,8 +1,8 @@
-"""Finding each other: seeds at the start, failed members for as long as they are remembered.
+"""Joining the mesh through seeds, and reconnecting to failed members.
 
-A partition heals by itself because both sides keep calling those they lost, one at a time, and several at
-once as soon as one of them returns; nobody who is remembered is ever given up. The cost grows neither with
-the number of the lost nor with the number of those who call: of many, each calls more rarely.
+A partition heals by itself, because both sides keep pinging the members that they declared dead for as long
+as those stay in the table. They ping one at a time, and several at once when one returns. The cost does not
+grow with the number of failed members, nor with the mesh size: in a larger mesh each member pings less often.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from gossipsa.swim.node import Node
 
 CALLERS = 16
-"""Members that call each failed one in every interval, on average; in a smaller mesh all of them do."""
+"""Average number of members that ping a failed member per interval. In a smaller mesh, all of them do."""
 
 
 class _Call(msgspec.Struct, kw_only=True):
@@ -32,27 +32,27 @@ class _Call(msgspec.Struct, kw_only=True):
     wait_ns: int
     tries: int = 0
     parts: dict[int, None] = msgspec.field(default_factory=dict)
-    """Parts of its state that have arrived."""
+    """The parts of the seed's member list that have arrived."""
     parts_count: int = 0
 
 
 class SeedCalls:
-    """Seeds to be called, each again and again at growing intervals, until it answered or is known.
+    """Schedules requests to seeds, with exponential backoff, until each has answered or is otherwise known.
 
-    The first answer must be complete; the other seeds may then be known from it.
+    One seed must deliver its complete member list. Other seeds that appear in it need not answer.
     """
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
         self._calls: dict[GatewayName, _Call] = {}
         self.joined = False
-        """True once the full state of somebody has arrived."""
+        """True once a complete member list has arrived."""
 
     def add(self, seeds: Sequence[GatewayName], *, now_ns: int) -> None:
-        """Call these, now. Those that were called in vain most often make room for them.
+        """Add seeds to contact. At the limit, they replace the seeds with the most failed attempts.
 
         Raises:
-            ConfigurationError: more than `seeds_max`.
+            ConfigurationError: there are more than `seeds_max` seeds.
         """
         if len(seeds) > self._settings.seeds_max:
             raise ConfigurationError(
@@ -63,14 +63,14 @@ class SeedCalls:
         while len(self._calls) + len(seeds) > self._settings.seeds_max:
             del self._calls[max(self._calls, key=lambda name: self._calls[name].wait_ns)]
         for index, seed in enumerate(seeds):
-            # The first few are called at once; the others wait, and are mostly known by their turn.
+            # Contact the first few at once. The others wait, and are usually known before they are due.
             batch = (index // self._settings.join_parallel + 1).bit_length() - 1
             self._calls[seed] = _Call(
                 due_ns=now_ns + batch * self._settings.join_retry_ns, wait_ns=self._settings.join_retry_ns
             )
 
     def answered(self, seed: GatewayName, *, part: int, parts: int) -> None:
-        """A part of a seed's state arrived."""
+        """Record that one part of a seed's member list has arrived."""
         call = self._calls.get(seed)
         if call is None:
             return
@@ -85,7 +85,7 @@ class SeedCalls:
         return min(call.due_ns for call in self._calls.values()) if self._calls else None
 
     def due(self, *, known: Callable[[GatewayName], bool], now_ns: int) -> list[GatewayName]:
-        """Seeds to call now. One that others told us of needs no call: it is in the table, dead or alive."""
+        """Return the seeds to contact now. After joining, drop those that are in the table, dead or alive."""
         for seed, call in tuple(self._calls.items()):
             if self.joined and not call.parts and known(seed):
                 del self._calls[seed]
@@ -98,13 +98,13 @@ class SeedCalls:
         return called
 
     def is_unanswered(self, seed: GatewayName) -> bool:
-        """True for a seed that was called before, in vain: datagrams may not pass."""
+        """Return True if an earlier request to this seed went unanswered, so UDP may be blocked."""
         call = self._calls.get(seed)
         return call is not None and call.tries > 1
 
 
 class ReunionBeat:
-    """Calls one failed member after the other."""
+    """Schedules pings to failed members, one member at a time."""
 
     def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
         self._settings = settings
@@ -113,19 +113,19 @@ class ReunionBeat:
         self._due_ns = 0
 
     def next_deadline_ns(self) -> int:
-        """Applies only while there are failed members."""
+        """Return when the next ping is due. This applies only while there are failed members."""
         return self._due_ns
 
     def due(self, failed: Sequence[GatewayName], *, live: int, now_ns: int) -> GatewayName | None:
-        """The failed member to call now, if it is time and our turn.
+        """Return the failed member to ping now, or None if no ping is due or this round is skipped.
 
         Args:
-            failed: keeps its order between calls.
-            live: live members, who all call as we do.
+            failed: the failed members, in an order that is stable between calls.
+            live: the number of live members, which share this work.
         """
         if now_ns < self._due_ns or not failed:
             return None
-        # Jitter spreads the calls of many members over the interval.
+        # Jitter spreads the pings of many members over the interval.
         self._due_ns = now_ns + int(self._settings.reunion_interval_ns * (0.75 + 0.5 * self._random.random()))
         if self._random.random() * live >= CALLERS * len(failed):
             return None
@@ -137,11 +137,11 @@ class ReunionBeat:
 
 
 RETURN_CALLS = 4
-"""Failed members called when another one returns: they were cut off together perhaps."""
+"""Number of failed members to ping when one returns, since they may have been cut off together."""
 
 
 class ReunionCalls:
-    """Pings to members that failed; an answer brings the packet from which both sides learn."""
+    """Pings failed members. If one answers, the exchange lets both sides correct their member tables."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -150,27 +150,27 @@ class ReunionCalls:
         self._callbacks = Allowance(per_second=node.settings.reunion_burst, burst=node.settings.reunion_burst)
 
     def next_deadline_ns(self) -> int | None:
-        """When the next one is to be called; None while nobody failed."""
+        """Return when the next ping is due, or None if no member has failed."""
         return self._beat.next_deadline_ns() if self._members.count(MemberState.FAILED) else None
 
     def call_next(self, *, now_ns: int) -> None:
-        """Call the member whose turn it is, if it is time."""
+        """Ping the next failed member, if a ping is due."""
         if now_ns < self._beat.next_deadline_ns():
             return
         name = self._beat.due(self._failed(), live=self._members.live_count, now_ns=now_ns)
         if name is not None:
             self._ping(name, now_ns)
             if not self._node.reachability.is_open(name, Transport.DATAGRAM):
-                # Nothing but the stream reached it when it failed.
+                # Only TCP reached this member before it failed.
                 self._node.outbox.post(*self._node.prober.stream_ping(name, now_ns=now_ns))
 
     def call_back(self, name: GatewayName, *, now_ns: int) -> None:
-        """Call one that seems to have returned, at a bounded rate."""
+        """Ping a failed member that seems to have returned, subject to a rate limit."""
         if self._callbacks.take(1, now_ns):
             self._ping(name, now_ns)
 
     def call_others(self, *, now_ns: int) -> None:
-        """One returned: call some of the others."""
+        """Ping a few random failed members after one has returned."""
         calls = self._callbacks.take(min(RETURN_CALLS, self._members.count(MemberState.FAILED)), now_ns)
         if calls:
             failed = self._failed()

@@ -330,7 +330,7 @@ def _require(settings: SwimSettings, condition: bool, rule: str) -> None:
 
 
 LAN = SwimSettings()
-"""Sites up to 100 ms apart. docs/performance.md has the detection times."""
+"""For sites up to 100 ms apart. docs/performance.md has the detection times."""
 
 WAN = SwimSettings(
     probe_interval_ns=1 * SECOND_NS,

@@ -1,13 +1,13 @@
-"""How long a silence has to last before it is a death.
+"""Suspicion timeouts: how long a silent member has before it is declared dead.
 
-A suspicion (`Suspicion`) says who holds it, who contradicts it, and when its timeout ends. The timeout
-shrinks with independent confirmations from the maximum to the minimum, logarithmically (Lifeguard, arXiv
-1707.00788 section IV.B). Counter-evidence takes confirmations back. A suspicion that nobody confirms becomes
-no verdict: others are asked, at growing intervals.
+A `Suspicion` records its witnesses and the counter-evidence. Independent confirmations shorten its timeout
+logarithmically from the maximum to the minimum (Lifeguard, arXiv 1707.00788, section IV.B), and
+counter-evidence cancels confirmations. An unconfirmed suspicion does not become a verdict. The suspect is
+probed again at growing intervals instead.
 
-We wait longer for others if it may be our own fault: `LocalHealth` is Lifeguard's local health multiplier,
-and how late we are; `Hearing` knows whether we hear anybody at all. And we wait longer for members that flap,
-`Flapping`.
+Timeouts are extended when the fault may be local. `LocalHealth` tracks Lifeguard's local health multiplier
+and the daemon's lag, and `Hearing` tracks whether any member is heard at all. `Flapping` extends the timeouts
+of unstable members.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from gossipsa.swim.outputs import Event, MemberFlapping, MemberJoined, MemberRef
 from gossipsa.swim.settings import NEVER_NS, SwimSettings
 
 ASK_DOUBLINGS_MAX = 4
-"""How often the interval at which others are asked is doubled."""
+"""How often the interval between probes of an unconfirmed suspect may double."""
 
 
 class Suspicion:
-    """The suspicion of one incarnation of one member, as one observer sees it."""
+    """The local state of a suspicion about one incarnation of one member."""
 
     __slots__ = (
         "_asked",
@@ -52,28 +52,28 @@ class Suspicion:
         self._postponed_ns = 0
         self.started_ns = now_ns
         self.contradicted = False
-        """True once the witnesses were told that the suspect answered us."""
+        """True once we have notified the witnesses that the suspect answered us."""
         self.verdict_heard = False
         """See `hear_verdict`."""
         self.ask_ns = now_ns
-        """When others are asked next, as long as there is one witness only."""
+        """When to probe the suspect again while there are too few witnesses."""
 
     @property
     def witnesses(self) -> tuple[GatewayName, ...]:
-        """Who suspects, first hand, the first one first."""
+        """The members that have testified, earliest first."""
         return tuple(self._testimonies)
 
     @property
     def testimonies(self) -> tuple[Testimony, ...]:
-        """What they signed, in the same order."""
+        """The testimonies, in the order of `witnesses`."""
         return tuple(self._testimonies.values())
 
     def wants(self, witness: GatewayName) -> bool:
-        """False if this witness was counted already, or enough are known."""
+        """Return False if this witness is already counted, or if there are enough witnesses."""
         return witness not in self._testimonies and len(self._testimonies) <= self._settings.confirmations
 
     def confirm(self, testimony: Testimony, *, now_ns: int) -> bool:
-        """Count a witness; False if it is not wanted."""
+        """Add a testimony. Return False if it is a duplicate or there are enough."""
         if not self.wants(testimony.witness):
             return False
         self._testimonies[testimony.witness] = testimony
@@ -81,43 +81,43 @@ class Suspicion:
         return True
 
     def hear_verdict(self, *, now_ns: int) -> None:
-        """Another member passed the verdict, and we have no reason to doubt it."""
+        """Record a credible verdict from another member, which reduces the timeout to the minimum."""
         if not self.verdict_heard:
             self.verdict_heard = True
             self._give_grace(now_ns)
 
     def _give_grace(self, now_ns: int) -> None:
-        """An old suspicion that somebody shares only now: the suspect gets its time from now on."""
+        """If an overdue suspicion is only now confirmed, give the suspect the minimum timeout from now."""
         overdue_ns = self.started_ns + self._postponed_ns + self._settings.suspicion_max_ns
         if self._settings.second_look and now_ns > overdue_ns:
             self._grace_ns = now_ns + self._settings.suspicion_min_ns
 
     def disregard(self, witness: GatewayName) -> None:
-        """It can bear witness no more; the last one stays, since there is a suspicion."""
+        """Withdraw a witness's testimony, unless it is the only one."""
         if len(self._testimonies) > 1:
             self._testimonies.pop(witness, None)
 
     def ask_again(self, now_ns: int) -> None:
-        """Others are being asked; not again before a while."""
+        """Schedule the next probe of an unconfirmed suspect, with exponential backoff."""
         self.ask_ns = now_ns + (self._settings.suspicion_max_ns << self._asked)
         self._asked = min(self._asked + 1, ASK_DOUBLINGS_MAX)
 
     def heard_by(self, hearer: GatewayName) -> None:
-        """Count somebody whom the suspect answered after the suspicion arose."""
+        """Record as counter-evidence that the suspect answered `hearer` after the suspicion began."""
         if self._settings.second_look and len(self._hearers) <= self._settings.confirmations:
             self._hearers[hearer] = None
 
     def postpone(self, late_ns: int) -> None:
-        """Give back the time during which we ourselves were stalled, up to one maximal timeout in all."""
+        """Extend the timeout by the length of a local stall, by at most `suspicion_max_ns` in total."""
         given_ns = min(late_ns, self._settings.suspicion_max_ns - self._postponed_ns)
         self._postponed_ns += given_ns
 
     def deadline_ns(self, *, others: int, patient: bool = False) -> int:
-        """When the verdict falls, if it is to fall.
+        """Return when the suspicion times out.
 
         Args:
-            others: live members that are not suspected themselves, ourselves included, the suspect not.
-            patient: confirmations do not shorten the wait.
+            others: the number of live members that are not suspected, including ourselves.
+            patient: do not let confirmations shorten the timeout.
         """
         timeout_ns = self._timeout_ns(others)
         if patient:
@@ -127,13 +127,13 @@ class Suspicion:
     def _timeout_ns(self, others: int) -> int:
         minimum_ns, maximum_ns = self._settings.suspicion_min_ns, self._settings.suspicion_max_ns
         if self.verdict_heard:
-            # Who lies about a verdict can take no more of the suspect's time than witnesses can.
+            # A false verdict can shorten the timeout no further than confirmations can.
             return minimum_ns
         balance = len(self._testimonies) - 1 - len(self._hearers)
         if balance < 0:
-            # Bounded: a suspect that answers but never refutes is no working member.
+            # The extension is bounded, because a suspect that answers but never refutes is not working.
             return 2 * maximum_ns
-        # Nobody waits for more confirmations than there are members to give them, but one is always needed.
+        # Expect no more confirmations than there are members to give them, but at least one.
         wanted = max(1, min(self._settings.confirmations, others - 1))
         if balance >= wanted:
             return minimum_ns
@@ -141,11 +141,11 @@ class Suspicion:
 
 
 OUTDATED_MAX = 64
-"""Times that hold no more and are still in the heap, beyond as many as there are suspects."""
+"""The heap is rebuilt when its stale entries exceed the number of suspects by this many."""
 
 
 class VerdictQueue:
-    """Suspects by the time at which they are looked at next."""
+    """A priority queue of suspects, ordered by the time of their next check."""
 
     def __init__(self) -> None:
         self._looks: dict[GatewayName, int] = {}
@@ -155,7 +155,7 @@ class VerdictQueue:
         return len(self._looks)
 
     def look(self, name: GatewayName, *, at_ns: int) -> None:
-        """Look at this one then, and not when it was to be looked at before."""
+        """Schedule the check of a suspect, replacing any earlier schedule."""
         if self._looks.get(name) == at_ns:
             return
         self._looks[name] = at_ns
@@ -165,17 +165,16 @@ class VerdictQueue:
             heapify(self._heap)
 
     def discard(self, name: GatewayName) -> None:
-        """It is suspected no more."""
         self._looks.pop(name, None)
 
     def next_deadline_ns(self) -> int | None:
-        """None if nobody is suspected."""
+        """Return the time of the next check, or None if no member is suspected."""
         while self._heap and not self._holds(self._heap[0]):
             heappop(self._heap)
         return self._heap[0][0] if self._heap else None
 
     def due(self, *, now_ns: int) -> list[GatewayName]:
-        """Those to be looked at now, the one whose time came first at first; each has to get another time."""
+        """Remove and return the suspects that are due, earliest first. The caller must reschedule them."""
         names = []
         while self._heap and self._heap[0][0] <= now_ns:
             look = heappop(self._heap)
@@ -189,33 +188,37 @@ class VerdictQueue:
 
 
 MEMORY_NS = 1_000_000_000
-"""Over so long our lateness is averaged: a single stall is none of the others' fault, and soon over."""
+"""The window over which lag is averaged, so that the effect of a single stall fades quickly."""
 
 
 class LocalHealth(msgspec.Struct, kw_only=True):
-    """0 is healthy. Late timers, refutations of our own death, and relays that stay silent worsen it."""
+    """Lifeguard's local health score, and the daemon's average lag.
+
+    A score of 0 is healthy. Late timers, accusations that we have to refute, and silent relays raise it.
+    """
 
     score_max: int
     score: int = 0
     worsened: bool = False
-    """Since the round of probes began."""
+    """True if the score was raised in this protocol period."""
     late_allowed_ns: int = 0
-    """So late is every busy host: all waits allow for that."""
+    """The lag that is normal on a busy host. All timeouts already allow for it."""
     late_ns: int = 0
-    """How late we are lately, on average."""
+    """The moving average of the lag."""
     looked_ns: int | None = None
     patience_ns: int = 0
-    """How much longer than usual we wait for others, and between things that can wait."""
+    """The lag beyond `late_allowed_ns`. It is added to timeouts and to the intervals of periodic work."""
 
     @property
     def multiplier(self) -> int:
-        """Factor for the patience of our probes."""
+        """The factor by which probe timeouts are stretched."""
         return 1 + self.score
 
     def late(self, late_ns: int, *, now_ns: int) -> None:
-        """What was due had to wait so long for us, or not at all.
+        """Record how late a tick was handled, which may be 0.
 
-        A host that stood still for an hour is no hour more patient: whatever began then would wait for that.
+        A sample is capped at MEMORY_NS. Otherwise a host that stalled for an hour would add an hour to every
+        timeout that starts afterwards.
         """
         since_ns = 0 if self.looked_ns is None else min(now_ns - self.looked_ns, MEMORY_NS)
         self.late_ns += (min(late_ns, MEMORY_NS) - self.late_ns) * since_ns // MEMORY_NS
@@ -227,18 +230,18 @@ class LocalHealth(msgspec.Struct, kw_only=True):
         self.worsened = True
 
     def end_round(self) -> None:
-        """A round in which nothing made it worse makes it better."""
+        """End a protocol period, and lower the score if nothing raised it."""
         if not self.worsened:
             self.score = max(self.score - 1, 0)
         self.worsened = False
 
 
 LOST_MAX = 60
-"""Members lost at once for each of which a lone survivor waits longer."""
+"""Cap on the number of simultaneous suspects that lengthen the wait of a lone survivor."""
 
 
 class Hearing:
-    """When we heard a live member last, and until when verdicts wait because we heard none."""
+    """Tracks when a live member was last heard, and postpones verdicts while none is."""
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
@@ -247,42 +250,42 @@ class Hearing:
         self.wait_until_ns = NEVER_NS
 
     def works(self, *, now_ns: int) -> bool:
-        """True if somebody was heard just now."""
+        """Return True if a live member was heard recently."""
         return not self._settings.second_look or now_ns - self._heard_ns <= self._silence_max_ns
 
     def lone_ns(self, *, lost: int) -> int:
-        """When we may take ourselves for the lone survivor of so many, if nobody is heard until then."""
+        """Return when, after continued silence, we may conclude that all `lost` suspects are really dead."""
         if not self._settings.second_look:
             return NEVER_NS
         return self._heard_ns + min(lost, LOST_MAX) * self._settings.suspicion_max_ns
 
     def heard(self, *, now_ns: int) -> None:
-        """A packet of a live member was taken in."""
+        """Record a packet from a live member."""
         if now_ns < self.wait_until_ns and not self.works(now_ns=now_ns):
-            # What else waits to be read may be the answer of a suspect.
+            # Wait a little longer: a suspect's answer may be among the packets that are still unread.
             self.wait_until_ns = now_ns + self._settings.ack_wait_min_ns
         self._heard_ns = now_ns
 
     def wait(self, *, now_ns: int) -> None:
-        """Verdicts are due, and we hear nobody: ask, and look again later."""
+        """Postpone verdicts while we ping other members to test whether we can receive."""
         self.wait_until_ns = now_ns + self._settings.ack_wait_initial_ns
 
 
 RETURN_PENALTY = 1_000
-"""For failing and returning; RFC 2439 takes 1,000 for a withdrawn route."""
+"""The penalty for failing and returning. RFC 2439 uses 1,000 for a withdrawn route."""
 REFUTATION_PENALTY = 500
-"""For a suspicion that was refuted; RFC 2439 takes half for a change."""
+"""The penalty for a refuted suspicion. RFC 2439 uses half the penalty for a changed route."""
 
 
 class _History(msgspec.Struct, kw_only=True):
     penalty: float = 0.0
-    """As it stood at `at_ns`."""
+    """The value at `at_ns`."""
     at_ns: int = 0
     suppressed: bool = False
 
 
 class FlapDamping:
-    """Penalties by name. Of more names than there may be members the one with the least is forgotten."""
+    """Decaying penalties by name, as in RFC 2439. Beyond `members_max` names, the lowest is dropped."""
 
     def __init__(self, settings: SwimSettings) -> None:
         self._settings = settings
@@ -295,7 +298,7 @@ class FlapDamping:
         return len(self._histories)
 
     def penalise(self, name: GatewayName, penalty: int, *, now_ns: int) -> bool:
-        """Count a flap; True if it is what makes the name suppressed."""
+        """Add a penalty. Return True if it makes the name suppressed."""
         history = self._histories.get(name)
         if history is None:
             self._make_room(now_ns)
@@ -308,7 +311,7 @@ class FlapDamping:
         return True
 
     def suppressed(self, name: GatewayName) -> bool:
-        """True from the flap that was too much until `release` names it."""
+        """Return True from when the penalty reaches the threshold until `release` returns the name."""
         history = self._histories.get(name)
         return history is not None and history.suppressed
 
@@ -317,14 +320,14 @@ class FlapDamping:
         return 0.0 if history is None else self._decayed(history, now_ns)
 
     def release(self, *, now_ns: int) -> tuple[GatewayName, ...]:
-        """Names that have calmed down since the last call; those without a penalty worth it are forgotten."""
+        """Return the names that are no longer suppressed, and forget negligible penalties."""
         released = []
         for name, history in tuple(self._histories.items()):
             penalty = self._decayed(history, now_ns)
             if history.suppressed and penalty < self._settings.flap_reuse_penalty:
                 history.suppressed = False
                 released.append(name)
-            # RFC 2439 section 4.2: half of the reuse threshold is not worth remembering.
+            # RFC 2439, section 4.2: forget a penalty below half of the reuse threshold.
             if penalty < self._settings.flap_reuse_penalty / 2:
                 del self._histories[name]
         return tuple(released)
@@ -343,38 +346,36 @@ class FlapDamping:
 
 
 class Flapping:
-    """Keeps the penalties of members and of witnesses, and reports who flaps and who is steady again."""
+    """Applies flap damping to members and to witnesses, and reports when members start or stop flapping."""
 
     def __init__(self, settings: SwimSettings, events: list[Event]) -> None:
-        """Args:
-        events: what is to be reported is added to it.
-        """
+        """Start without penalties. MemberFlapping and MemberSteady are appended to `events`."""
         self._events = events
         self._flaps = FlapDamping(settings)
         self._false_alarms = FlapDamping(settings)
-        """By witness: suspicions that nobody shared, and that were refuted."""
+        """Penalties by witness, for suspicions that were refuted without ever being confirmed."""
 
     def flaps(self, name: GatewayName) -> bool:
-        """True while a member is to be treated with patience."""
+        """Return True while a member counts as flapping."""
         return self._flaps.suppressed(name)
 
     def cries_wolf(self, witness: GatewayName) -> bool:
-        """True while the word of this witness alone does not count."""
+        """Return True while this witness has raised too many false alarms to start a suspicion alone."""
         return self._false_alarms.suppressed(witness)
 
     def forget(self, name: GatewayName) -> None:
-        """It is no member any more."""
+        """Discard the penalties of an expelled member."""
         self._flaps.forget(name)
         self._false_alarms.forget(name)
 
     def note(
         self, changes: Sequence[Event], *, returned: bool, suspicion: Suspicion | None, now_ns: int
     ) -> None:
-        """The table changed because of one claim.
+        """Assign penalties for the events that one update caused.
 
         Args:
-            returned: the member was taken for failed before.
-            suspicion: under which it was before.
+            returned: the member was recorded as failed before the update.
+            suspicion: the member's suspicion before the update.
         """
         for event in changes:
             if isinstance(event, MemberJoined) and returned:
@@ -391,11 +392,7 @@ class Flapping:
                 self._events.append(MemberFlapping(name=event.name))
 
     def release(self, *, now_ns: int) -> list[GatewayName]:
-        """Penalties fade.
-
-        Returns:
-            Members that are steady again.
-        """
+        """Release decayed penalties, and return the members that have stopped flapping."""
         self._false_alarms.release(now_ns=now_ns)
         steady = list(self._flaps.release(now_ns=now_ns))
         self._events += [MemberSteady(name=name) for name in steady]

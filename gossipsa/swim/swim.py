@@ -1,14 +1,13 @@
 """The membership protocol: SWIM (DSN 2002) with Lifeguard (arXiv 1707.00788), as a pure state machine.
 
-Every call is a turn: `Swim` lets the parts of the node do what the call, or the clock, asks for, and returns
-what is to be sent and told. What happens to a probe that nobody answers, up to the death of its target,
-stands in `failure_detection`, in that order. The suspect hears of it with every packet sent to it, and
-refutes by raising its incarnation (`refutation`). News spreads with every packet, and by packets of its own
-while there is any (`dissemination`); what it missed is found by comparing fingerprints (`anti_entropy`).
+Each call into `Swim` is a turn: it passes the input or the time to the components in `Node`, and returns the
+events and the packets to send.
 
-Failed members are called one at a time for as long as they are remembered, and several at once as soon as one
-of them returns: so a partition heals (`reunion`). What a member that lies can do is bounded by signatures
-(`claims`).
+`failure_detection` leads from an unanswered probe to a dead member. A suspect refutes by raising its
+incarnation (`refutation`). Updates are piggybacked on every packet and gossiped in extra packets
+(`dissemination`), and missed ones are recovered by comparing fingerprints (`anti_entropy`). Failed members
+are pinged for as long as they stay in the table, which heals partitions (`reunion`). Signatures limit what a
+malicious member can do (`claims`).
 """
 
 from __future__ import annotations
@@ -47,14 +46,13 @@ from gossipsa.swim.settings import HOUR_NS, MILLISECOND_NS, SwimSettings
 from gossipsa.swim.targets import RandomSource
 
 PERIODS_A_TURN = 4
-"""With neighbours that look after each other, one probe of the round robin in so many periods is enough, as
-long as all ways are open."""
+"""Protocol periods per round-robin probe, while ring neighbours watch each other and all paths are open."""
 GOSSIPED_MAX = 32
-"""Updates that arrive at one time and are passed on as news: what comes in bulk spreads in bulk."""
+"""Updates from a packet with more than this many are not gossiped. Anti-entropy spreads bulk changes."""
 
 
 def one_site(name: GatewayName) -> str:
-    """For a mesh whose members are all near each other."""
+    """The default `site_of`, which puts all members in the same site."""
     return ""
 
 
@@ -76,10 +74,10 @@ class Swim:
         credentials: Credentials,
         site_of: Callable[[GatewayName], str] = one_site,
     ) -> None:
-        """Build a member that knows nobody.
+        """Create a member with an empty member table.
 
         Args:
-            site_of: the site of a live member, or of ourselves; asked when it says something new.
+            site_of: returns the site of a live member or of this one. Called for each accepted update.
 
         Raises:
             ConfigurationError: the metadata is too long.
@@ -103,26 +101,26 @@ class Swim:
         self._detector = self._node.detector
         self._now_ns = 0
         self._scheduled_ns: int | None = None
-        """When we asked to be called; None before the first turn."""
+        """The deadline that we last gave the caller; None before the first turn."""
         self._due_ns = 0
-        """When the oldest thing became due that waits for a tick, or will become due."""
+        """When the oldest work that waits for a tick became due, or will become due."""
         self._gossip_ns = 0
         self._period_ns = 0
         """When the next protocol period begins."""
         self._periods = 0
         self._deadline_ns: int | None = None
-        """The next deadline, if nothing changed since it was found."""
+        """The cached result of `next_deadline_ns`; None after a change."""
         self._goodbyes: dict[int, GatewayName] = {}
-        """Who was told that we leave and has not answered, by the sequence of the ping that went with it."""
+        """The members that have not acknowledged our leave, by the sequence number of the ping sent
+        with it."""
 
     @property
     def members(self) -> Mapping[GatewayName, MemberView]:
-        """All other members known, the failed and departed ones included, in order of arrival."""
+        """All other known members, including those that failed or left, in the order they were added."""
         return {member.name: self._view(member) for member in self._members}
 
     @property
     def name(self) -> GatewayName:
-        """Our own."""
         return self._name
 
     @property
@@ -132,27 +130,26 @@ class Swim:
 
     @property
     def metadata(self) -> bytes:
-        """What we say of ourselves."""
+        """The metadata that this gateway advertises."""
         return self._own.metadata
 
     @property
     def incarnation(self) -> int:
-        """Our own."""
         return self._own.incarnation
 
     @property
     def name_lost(self) -> bool:
-        """True once a newer host has taken our name over: we stay silent."""
+        """True once a newer host has taken over our name. This instance then sends nothing."""
         return self._node.refutation.name_lost
 
     @property
     def health_score(self) -> int:
-        """0 if we are well; up to `health_max` if we were stalled or seem cut off."""
+        """The local health score: 0 if healthy, up to `health_max` after stalls or signs of isolation."""
         return self._health.score
 
     @property
     def joined(self) -> bool:
-        """True once the full state of another member has arrived."""
+        """True once a seed's complete member list has arrived."""
         return self._node.seeds.joined
 
     def member(self, name: GatewayName) -> MemberView | None:
@@ -160,22 +157,22 @@ class Swim:
         return None if member is None else self._view(member)
 
     def place(self, name: GatewayName) -> Place | None:
-        """Where a member is reached; None if it is unknown."""
+        """Return a member's instance ID and endpoint, or None if it is unknown."""
         member = self._members.get(name)
         return None if member is None else (member.boot, member.endpoint)
 
     def state(self, name: GatewayName) -> MemberState | None:
-        """What a member is taken for; None if it is unknown."""
+        """Return a member's state, or None if it is unknown."""
         member = self._members.get(name)
         return None if member is None else member.state
 
     def claim_about(self, name: GatewayName) -> ClaimKey | None:
-        """The same, with the boot and incarnation of which it is believed."""
+        """Return a member's incarnation, instance ID and state, or None if it is unknown."""
         member = self._members.get(name)
         return None if member is None else member.key
 
     def metadata_of(self, name: GatewayName) -> bytes | None:
-        """What a member, or we, say of ourselves; None if it is unknown."""
+        """Return the metadata of a member or of this gateway, or None if the name is unknown."""
         if name == self._name:
             return self.metadata
         member = self._members.get(name)
@@ -187,16 +184,16 @@ class Swim:
         return None if member is None else member.round_trip.smoothed_ns
 
     def path_rtt_ns(self, name: GatewayName) -> int | None:
-        """The same without the time for which a busy gateway lets probes wait."""
+        """Return the round-trip time to a member without queueing delays, or None if never measured."""
         member = self._members.get(name)
         return None if member is None else member.round_trip.path_ns
 
     def closed_ways(self, name: GatewayName) -> frozenset[Way]:
-        """Ways to a member, or from it, on which nothing passes though it is alive."""
+        """Return the paths to or from a member that are blocked although it is alive."""
         return self._node.reachability.closed(name)
 
     def live_holders(self) -> Iterator[Holder]:
-        """The boots of members that are alive or suspected, in order of their arrival."""
+        """Return the instances of the members that are alive or suspected, in the order they were added."""
         return (Holder(member.name, member.boot) for member in self._members if member.state.live)
 
     @property
@@ -215,14 +212,14 @@ class Swim:
         )
 
     def coordinate(self, name: GatewayName) -> Coordinate | None:
-        """Where a member, or we, are in the space of round-trip times; None if it never said so."""
+        """Return the network coordinate of a member or of this gateway, or None if it is unknown."""
         return self._node.coordinates.own if name == self._name else self._node.coordinates.get(name)
 
     def estimate_rtt_ns(self, one: GatewayName, other: GatewayName) -> int | None:
-        """How long a round trip between two gateways takes; we may be one of them.
+        """Estimate the round-trip time between two gateways, which may include this one.
 
         Returns:
-            None if one of them never said where it is.
+            None if either coordinate is unknown.
         """
         here, there = self.coordinate(one), self.coordinate(other)
         if here is None or there is None:
@@ -230,20 +227,20 @@ class Swim:
         return 0 if one == other else int(here.distance_ms(there) * MILLISECOND_NS)
 
     def join(self, seeds: Sequence[GatewayName], *, now_ns: int) -> Outputs:
-        """Ask seeds for the full state, each until it answers or is known from others.
+        """Request the member list from each seed, until it answers or is known from another seed's list.
 
         Raises:
-            ConfigurationError: more than `seeds_max`. Nothing changed.
+            ConfigurationError: there are more than `seeds_max` seeds. No state was changed.
         """
         self._begin(now_ns)
         others = [seed for seed in seeds if seed != self._name]
-        self._node.seeds.add(self._in_any_order(others), now_ns=self._now_ns)
+        self._node.seeds.add(self._shuffled(others), now_ns=self._now_ns)
         self._news.push(self._own.update())
         self._call_seeds()
         return self._end()
 
     def handle(self, sender: GatewayName, packet: SwimPacket, *, now_ns: int) -> Outputs:
-        """Take in a packet of an authenticated sender."""
+        """Process a packet from an authenticated sender."""
         if self._node.refutation.name_lost:
             return ()
         self._begin(now_ns)
@@ -263,7 +260,7 @@ class Swim:
         return self._end()
 
     def next_deadline_ns(self) -> int:
-        """When `handle_tick` wants to be called, at the latest; may lie in the past."""
+        """Return the latest time at which `handle_tick` should be called. It may be in the past."""
         if self._deadline_ns is not None:
             return self._deadline_ns
         if self._node.refutation.name_lost:
@@ -274,19 +271,19 @@ class Swim:
         return self._deadline_ns
 
     def watch(self, names: Collection[GatewayName]) -> None:
-        """Probe these at the watch interval, and nobody else; the first `watched_max` of them."""
+        """Set the members to probe at the watch interval. Only the first `watched_max` are used."""
         self._deadline_ns = None
         self._node.watch.replace([name for name in names if name != self._name], now_ns=self._now_ns)
 
     def check_streams(self, names: Collection[GatewayName]) -> None:
-        """State is shared with these over streams: find out when those of the first few stop to work."""
+        """Set the members that share client state with us, whose TCP paths are tested periodically."""
         self._node.ways.share_streams(names)
 
     def reached(self, name: GatewayName, *, now_ns: int, boot: BootId | None = None) -> None:
-        """Other authenticated traffic of this gateway arrived: it is alive.
+        """Count other authenticated traffic from a gateway as evidence that it is alive.
 
         Args:
-            boot: the boot that sent it, if known: a new boot is no sign of life of the old one.
+            boot: the sending instance, if known. Traffic from a new instance does not count for the old one.
         """
         self._now_ns = max(now_ns, self._now_ns)
         member = self._members.get(name)
@@ -294,29 +291,29 @@ class Swim:
             self._detector.heard(member, now_ns=self._now_ns)
 
     def set_metadata(self, metadata: bytes, *, now_ns: int) -> None:
-        """Say something else of ourselves; it spreads from the next tick on, which is due at once.
+        """Change our metadata. Gossip starts with the next tick, which is due immediately.
 
         Raises:
-            ConfigurationError: longer than METADATA_BYTES_MAX. Nothing changed.
+            ConfigurationError: the metadata is longer than METADATA_BYTES_MAX. No state was changed.
         """
         if self._own.describe(metadata):
-            self._spread_own_words(now_ns)
+            self._gossip_own_update(now_ns)
 
     def move_to(self, endpoint: Endpoint, *, now_ns: int) -> None:
-        """Say that we are reached elsewhere; it spreads as other news of ourselves."""
+        """Change our advertised endpoint and gossip the change."""
         if self._own.move_to(endpoint):
-            self._spread_own_words(now_ns)
+            self._gossip_own_update(now_ns)
 
     def reintroduce(self, *, now_ns: int) -> None:
-        """Our credentials have a new identity: it spreads from the next tick on, which is due at once."""
+        """Announce our renewed mesh identity. Gossip starts with the next tick, which is due immediately."""
         self._own.reintroduce()
-        self._spread_own_words(now_ns)
+        self._gossip_own_update(now_ns)
 
     def expel(self, name: GatewayName, *, now_ns: int) -> Outputs:
-        """Take a gateway for failed, for good: what it says and what is said of it counts no more.
+        """Declare a gateway dead, and ignore its packets and all updates about it.
 
-        As many expelled ones are remembered as there may be members; beyond that it is up to the credentials
-        to admit none of them. One that got other credentials is to be readmitted.
+        Up to `members_max` expelled names are remembered. Beyond that, `Credentials` must reject them. Call
+        `readmit` if the gateway gets a new mesh identity.
         """
         self._begin(now_ns)
         if name != self._name:
@@ -324,11 +321,11 @@ class Swim:
         return self._end()
 
     def readmit(self, name: GatewayName) -> None:
-        """Whatever a gateway was expelled for, its credentials count now."""
+        """Undo `expel`, because the gateway has a valid mesh identity again."""
         self._members.readmit(name)
 
     def leave(self, *, now_ns: int) -> Outputs:
-        """Say goodbye, directly to as many as possible; ticks go on spreading it, and do nothing else."""
+        """Announce that we are leaving, directly to up to `goodbyes_max` members. Later ticks only gossip."""
         self._begin(now_ns)
         self._own.leave()
         goodbye = self._own.update()
@@ -342,10 +339,10 @@ class Swim:
 
     @property
     def is_goodbye_heard(self) -> bool:
-        """True once all whom we told directly that we leave have answered."""
+        """True once every member that we notified directly has acknowledged our leave."""
         return self._own.left and not self._goodbyes
 
-    # A turn: every call begins by looking at the clock and ends by collecting what is to be sent.
+    # Each turn starts by checking the clock for a stall, and ends by collecting the outputs.
 
     def _begin(self, now_ns: int) -> None:
         self._now_ns = now_ns = max(now_ns, self._now_ns)
@@ -353,7 +350,7 @@ class Swim:
         if self._scheduled_ns is None:
             self._node.refutation.begin(now_ns=now_ns)
             self._scheduled_ns = self._gossip_ns = self._due_ns = now_ns
-            # Members started together spread over the intervals.
+            # Randomise the phase, so that members started together do not probe in step.
             self._period_ns = now_ns + int(self._settings.probe_interval_ns * self._node.random.random())
             self._node.exchange.begin(now_ns=now_ns)
             self._node.ways.begin(now_ns=now_ns)
@@ -378,7 +375,7 @@ class Swim:
         if gossiping:
             self._news.end_round(peers=peers)
             self._gossip_ns = now_ns + self._settings.gossip_interval_ns + self._health.patience_ns
-        # What was due in the past became due only now: no reason to think that we were late.
+        # A deadline in the past was only just set, so it must not count as a stall.
         self._scheduled_ns = max(now_ns, self.next_deadline_ns())
         if self._due_ns >= now_ns or self._scheduled_ns > now_ns:
             self._due_ns = self._scheduled_ns
@@ -400,12 +397,12 @@ class Swim:
             return None
         return member.accusation(now_ns=self._now_ns)
 
-    def _spread_own_words(self, now_ns: int) -> None:
+    def _gossip_own_update(self, now_ns: int) -> None:
         self._now_ns = max(now_ns, self._now_ns)
         self._deadline_ns = None
         self._news.push(self._own.update())
 
-    # What is done by the clock.
+    # Timer-driven work.
 
     def _find_deadline_ns(self) -> int:
         gossip_ns = self._gossip_ns if len(self._news) and self._members.live_count else None
@@ -425,16 +422,16 @@ class Swim:
 
     @property
     def _is_quiet(self) -> bool:
-        """Neighbours look after each other, and all ways are open."""
+        """True if ring neighbours watch each other and all paths are open."""
         return self._settings.neighbours > 0 and not self._node.reachability.is_troubled
 
     @property
     def _period_leeway_ns(self) -> int:
-        """How long a period may wait to begin: whoever has neighbours soon wakes up for one of them."""
+        """How long the start of a period may be delayed, to share a wakeup with a neighbour's probe."""
         return self._settings.probe_interval_ns if self._is_quiet else 0
 
     def _step(self) -> None:
-        """Do what is due."""
+        """Run all work that is due."""
         node, now_ns = self._node, self._now_ns
         self._detector.go_on(now_ns=now_ns)
         node.ways.judge(now_ns=now_ns)
@@ -448,7 +445,7 @@ class Swim:
 
     def _begin_period(self) -> None:
         now_ns = self._now_ns
-        # One that began late is shorter, so that there are as many.
+        # A period that starts late is shortened, which keeps the average rate.
         begun_ns = max(self._period_ns, now_ns - self._period_leeway_ns)
         self._period_ns = begun_ns + self._settings.probe_interval_ns + self._health.patience_ns
         self._health.end_round()
@@ -463,7 +460,7 @@ class Swim:
         self._node.ways.check(now_ns=now_ns)
 
     def _call_seeds(self) -> None:
-        """Ask the seeds whose turn it is for their full state."""
+        """Request the member list from the seeds that are due."""
         seeds, outbox = self._node.seeds, self._node.outbox
         for seed in seeds.due(known=self._is_known, now_ns=self._now_ns):
             outbox.request_state(seed, 0, self._own.update())
@@ -474,7 +471,8 @@ class Swim:
         return self._members.get(name) is not None or self._members.expelled(name)
 
     def _recover_from_stall(self, late_ns: int) -> None:
-        """Answers may wait unread while the deadlines passed: nobody is to blame for our own absence."""
+        """Extend timeouts after a local stall, so that members are not blamed for answers we have
+        not read."""
         self._node.events.append(Stalled(late_ns=late_ns))
         self._health.worsen()
         self._node.prober.restart(now_ns=self._now_ns)
@@ -483,40 +481,40 @@ class Swim:
             if suspect.suspicion is not None:
                 suspect.suspicion.postpone(late_ns)
 
-    def _in_any_order(self, names: list[GatewayName]) -> list[GatewayName]:
-        """Many newcomers with the same seeds do not all ask the same ones first."""
+    def _shuffled(self, names: list[GatewayName]) -> list[GatewayName]:
+        """Shuffle a long seed list, so that joining members do not all contact the same seeds first."""
         if len(names) > self._settings.join_parallel:
             return sorted(names, key=lambda name: self._node.random.random())
         return names
 
-    # What a packet of another member does: its claims, then what it says about its sender, then its messages.
+    # Receiving a packet: apply its updates, record that its sender is alive, then handle its messages.
 
     def _hear(self, sender: GatewayName, packet: SwimPacket) -> None:
         node, now_ns = self._node, self._now_ns
         if sender == self._name:
             if packet.boot != node.boot:
                 node.refutation.tell_clash(packet.boot)
-                self._take_in(packet.updates, sender, quiet=False)
+                self._apply_updates(packet.updates, sender, quiet=False)
             return
         if self._members.expelled(sender):
             return
         if self._members.live(sender):
             node.hearing.heard(now_ns=now_ns)
-        # The state that a newcomer asked for is known to the others already.
+        # Do not gossip a bulk transfer or the member list received on joining: the others have it.
         quiet = len(packet.updates) > GOSSIPED_MAX or (
             not node.seeds.joined and any(isinstance(message, StateReply) for message in packet.messages)
         )
         if packet.updates:
-            self._take_in(packet.updates, sender, quiet=quiet)
+            self._apply_updates(packet.updates, sender, quiet=quiet)
         self._note_sender(sender, packet)
         for message in packet.messages:
             self._handle(sender, packet.boot, message)
 
-    def _take_in(self, updates: Sequence[Update], sender: GatewayName, *, quiet: bool) -> None:
+    def _apply_updates(self, updates: Sequence[Update], sender: GatewayName, *, quiet: bool) -> None:
         node, now_ns = self._node, self._now_ns
         allowed = node.senders.take(sender, len(updates), now_ns) if updates else 0
         refused = len(updates) - allowed
-        # Who bears witness may be known from the same packet.
+        # Apply accusations last, because the same packet may introduce their witnesses.
         for update in sorted(updates[:allowed], key=lambda update: bool(update.evidence)):
             if update.member == self._name:
                 node.refutation.answer(update, sender, now_ns=now_ns)
@@ -535,7 +533,7 @@ class Swim:
             if not any(isinstance(message, introduced) for message in packet.messages):
                 node.exchange.compare(sender, now_ns=now_ns)
         elif member.boot != packet.boot:
-            # It learns with our next packet as what it is known, and outbids it.
+            # Send the new instance our entry for its predecessor, so that it can outbid it.
             member.spoken_boot = packet.boot
             node.outbox.open(sender)
         else:

@@ -1,19 +1,18 @@
-"""To whom a member turns: whom it probes, asks to relay, tells the news, compares itself with, and looks
-after.
+"""Selection of the members to probe, use as relays, gossip to, compare tables with, and watch.
 
-Probes, relays and news go round robin in random order (SWIM, DSN 2002, section 4.3), near and far in fixed
-shares: `SiteRings`. Members of one site are near each other: asking them is fast and cheap, so they do most
-of it among themselves. A share goes to other sites, so that a site that is cut off or dark is noticed, and so
-that news crosses sites within few hops. However many sites and members there are, everybody is probed as
-often on average: a member with neighbours by them for the most part, a member alone at its site by all.
+`SiteRings` selects in randomised round-robin order (SWIM, DSN 2002, section 4.3), with fixed shares for the
+local site and for other sites. Most traffic stays within a site, where it is fast and cheap. The rest detects
+the loss of a whole site, and carries gossip between sites in few hops. On average all members are probed
+equally often: mostly from their own site or, if they are alone there, from all sites.
 
-A round robin in random order leaves a dead member unprobed for a time that has an expectation, but no bound
-that is of use. So everybody also looks after those next to it in a fixed `Circle`, the same at all of them,
-as they look after it: a member that fails leaves no gap. The order is by site first, so that nearly all look
-after members near them; within a site it is by a hash of the names, so that racks and numbers lie apart.
+A randomised round robin gives no useful bound on how long a dead member goes unprobed. Each member therefore
+also watches its neighbours in a fixed ring (`Circle`), which is the same on all members and closes when one
+fails. The ring is ordered by site, so most neighbours are close. Within a site it is ordered by a hash of the
+name, which separates members with similar names, such as those of one rack.
 
-Those, and the gateways whose clients' state we hold, are on the `WatchList`: a silence of their interval
-starts a probe. Any packet counts as a sign of life, so that two that watch each other need one exchange only.
+The `WatchList` holds these neighbours and the gateways for which we are a standby. A watched member is probed
+when it has been silent for its interval. Any packet resets the interval, so two members that watch each other
+need only one exchange.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from gossipsa.swim.settings import SwimSettings
 
 
 class RandomSource(Protocol):
-    """Randomness for choices, not for secrets. `random.Random` is one."""
+    """A source of non-cryptographic randomness, such as `random.Random`."""
 
     def random(self) -> float:
         """A number from 0 up to, but not including, 1."""
@@ -42,9 +41,9 @@ class RandomSource(Protocol):
 
 
 class ShuffledRing:
-    """Names in random order; each pass visits all of them once, and each pass has a new order.
+    """A round robin over names that is reshuffled for each pass.
 
-    Adding and removing a name costs the same however many there are.
+    Adding and removing a name take constant time.
     """
 
     def __init__(self, random: RandomSource) -> None:
@@ -63,7 +62,7 @@ class ShuffledRing:
         return name in self._places
 
     def add(self, name: GatewayName) -> None:
-        """Put a name at a random place, which may lie behind: it then waits for the next pass."""
+        """Insert a name at a random position. If this pass is beyond it, the name waits for the next."""
         if name in self._places:
             return
         place = self._random.randrange(len(self._names) + 1)
@@ -86,9 +85,9 @@ class ShuffledRing:
         del self._places[self._names.pop()]
 
     def take(self, count: int, wanted: Callable[[GatewayName], bool]) -> list[GatewayName]:
-        """The next `count` different names that are wanted; fewer if there are no more."""
+        """Return the next `count` distinct names that satisfy `wanted`, or fewer if there are not enough."""
         taken: list[GatewayName] = []
-        # Two passes: the first may end, and be shuffled, in the middle.
+        # Allow two passes, because the current one may end and be reshuffled midway.
         for _ in range(2 * len(self._names)):
             if len(taken) == count:
                 break
@@ -112,7 +111,7 @@ class ShuffledRing:
 
 
 FAR_EVERY = 4
-"""Of so many probes one leaves the site."""
+"""One in this many round-robin probes goes to another site."""
 
 Wanted = Callable[[GatewayName], bool]
 
@@ -125,20 +124,20 @@ class SiteRings:
         self._random = random
         self._site_of: dict[GatewayName, str] = {}
         self._sites: dict[str, ShuffledRing] = {}
-        """Members of every site, for relays."""
+        """The members of each site, for choosing relays."""
         self._near = ShuffledRing(random)
         self._far = ShuffledRing(random)
         self._probed_near = ShuffledRing(random)
         self._probed_far = ShuffledRing(random)
-        """Members of other sites that have neighbours."""
+        """Members of other sites that have more than one member."""
         self._probed_lone = ShuffledRing(random)
-        """Members alone at another site: nobody else probes them."""
+        """Members that are alone at another site, and so are probed only from outside it."""
         self._probes = 0
         self._lone_share = 0.0
         self._compared = 0
 
     def add(self, name: GatewayName, site: str) -> None:
-        """A member is live, or at another site than before."""
+        """Add a live member, or move it to another site."""
         if self._site_of.get(name) == site:
             return
         self.discard(name)
@@ -175,11 +174,11 @@ class SiteRings:
                 self._probed_lone.add(neighbour)
 
     def probed(self, wanted: Wanted) -> list[GatewayName]:
-        """Whom to probe next: one name, or none if nobody is wanted."""
+        """Return the next member to probe as a list of one, or an empty list if none qualifies."""
         self._probes += 1
         far = self._probes % FAR_EVERY == 0 or not self._probed_near
         rings = [self._far_ring(), self._probed_far, self._probed_lone] if far else []
-        # A member whose site has nobody to be probed probes elsewhere, and the other way round.
+        # If the preferred ring has no candidate, fall back to the others.
         for ring in (*rings, self._probed_near, self._probed_far, self._probed_lone):
             taken = ring.take(1, wanted)
             if taken:
@@ -187,9 +186,10 @@ class SiteRings:
         return []
 
     def company(self, name: GatewayName) -> float:
-        """How likely each member is to look at a neighbour of a failed one, if one is to do so in all.
+        """Return the probability with which each member should probe the site of a failed member.
 
-        At another site, which may be dark, one is to do so for each of its live members.
+        For our own site, this yields one probe in total. For another site, which may be down entirely, it
+        yields one probe per live member of that site.
         """
         site = self._site_of.get(name, self._own_site)
         if site == self._own_site:
@@ -197,19 +197,19 @@ class SiteRings:
         return len(self._sites[site]) / len(self._site_of)
 
     def neighbour(self, name: GatewayName, wanted: Wanted) -> list[GatewayName]:
-        """One live member of the site of this one."""
+        """Return another live member of this member's site, as a list of at most one."""
         return self._site_ring(name).take(1, lambda other: other != name and wanted(other))
 
     def relays(self, target: GatewayName, count: int, wanted: Wanted) -> list[GatewayName]:
-        """Members to ask for an indirect probe: of the target's site, of ours, of others, in turn."""
+        """Choose relays for an indirect probe, alternating between the target's site, ours and others."""
         return _in_turn((self._site_ring(target), self._near, self._far), count, wanted)
 
     def told(self, count: int, wanted: Wanted) -> list[GatewayName]:
-        """Members to tell the news: one of another site first, so that it gets there whatever the count."""
+        """Choose gossip targets. The first is at another site, so gossip leaves the site for any `count`."""
         return _in_turn((self._far, self._near, self._near), count, wanted)
 
     def compared(self, wanted: Wanted) -> list[GatewayName]:
-        """Whom to compare all knowledge with next: one name, of our own site and of others in turn."""
+        """Choose one member for anti-entropy, alternating between our site and other sites."""
         self._compared += 1
         rings = (self._near, self._far) if self._compared % 2 else (self._far, self._near)
         return _in_turn(rings, 1, wanted)
@@ -218,7 +218,7 @@ class SiteRings:
         return self._sites.get(self._site_of.get(name, self._own_site), self._near)
 
     def _far_ring(self) -> ShuffledRing:
-        """Lone members in every pass, those with neighbours once in FAR_EVERY passes."""
+        """Choose the ring for a remote probe, so that lone members are probed FAR_EVERY times as often."""
         lone = len(self._probed_lone) * FAR_EVERY
         self._lone_share += lone / max(1, lone + len(self._probed_far))
         if self._lone_share < 1.0:
@@ -228,7 +228,7 @@ class SiteRings:
 
 
 def _in_turn(rings: Sequence[ShuffledRing], count: int, wanted: Wanted) -> list[GatewayName]:
-    """One name of each ring after the other, until there are enough or the rings have no more."""
+    """Take one name from each ring in turn, until there are `count` or the rings are exhausted."""
     taken: list[GatewayName] = []
 
     def fresh(name: GatewayName) -> bool:
@@ -249,10 +249,10 @@ _Place = tuple[str, bytes, GatewayName]
 
 
 class Circle:
-    """Where we are among the live members.
+    """The fixed ring of live members, which determines our neighbours.
 
     Attributes:
-        changed: whether anybody came, went or moved since it was last set to False.
+        changed: set when a member is added, removed or moved. The caller resets it.
     """
 
     def __init__(self, own: GatewayName, own_site: str) -> None:
@@ -262,7 +262,7 @@ class Circle:
         self.changed = False
 
     def add(self, name: GatewayName, site: str) -> None:
-        """A member is live, or at another site than before."""
+        """Add a live member, or move it to another site."""
         known = self._places.get(name)
         if known is not None:
             if known[0] == site:
@@ -279,7 +279,7 @@ class Circle:
             self.changed = True
 
     def around(self, count: int) -> list[GatewayName]:
-        """The next ones after and before us in turn, the nearest first; fewer if there are no more."""
+        """Return up to `count` neighbours, nearest first, alternating between successors and predecessors."""
         start = bisect(self._order, self._own)
         count = min(count, len(self._order))
         steps = (step // 2 if step % 2 == 0 else -(step // 2) - 1 for step in range(count))
@@ -294,26 +294,26 @@ class Beat(msgspec.Struct, kw_only=True):
     last_ns: int
     base_ns: int = 0
     interval_ns: int = 0
-    """With jitter."""
+    """`base_ns` with jitter applied."""
     is_close: bool = False
 
     def due_ns(self, *, heard_ns: int, multiplier: int = 1) -> int:
-        """When to probe the member, if it was heard last at `heard_ns`.
+        """Return when to probe the member, given that it was last heard at `heard_ns`.
 
         Args:
-            multiplier: local health; stretches the interval of neighbours. Where all hosts have too little
-                CPU, more probes make more suspicions, and these more probes.
+            multiplier: the local health multiplier, which stretches the interval of ring neighbours.
+                If all hosts are short of CPU, probes cause suspicions, which cause more probes.
         """
         last_ns = self.last_ns if self.last_ns > heard_ns else heard_ns
         return last_ns + (self.interval_ns if self.is_close else self.interval_ns * multiplier)
 
 
 class WatchList:
-    """The gateways watched, and when each is due.
+    """The watched members and their probe schedules.
 
     Attributes:
-        beats: of all that are watched.
-        close: those that are watched at the short interval.
+        beats: the schedule of each watched member.
+        close: the members that are watched at the short watch interval.
     """
 
     def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
@@ -327,12 +327,12 @@ class WatchList:
         return name in self.beats
 
     def replace(self, names: Collection[GatewayName], *, now_ns: int) -> None:
-        """Watch these closely, at most `watched_max` of them, and no others."""
+        """Set the members to watch at the short interval, up to `watched_max`."""
         self.close = tuple(dict.fromkeys(names))[: self._settings.watched_max]
         self._watch(now_ns)
 
     def surround(self, neighbours: Collection[GatewayName], *, now_ns: int) -> None:
-        """Watch these, too, at the interval of neighbours."""
+        """Set the ring neighbours, which are watched at the probe interval."""
         self._neighbours = tuple(neighbours)
         self._watch(now_ns)
 
@@ -352,12 +352,12 @@ class WatchList:
                 self.beats[name] = beat
 
     def beaten(self, name: GatewayName, *, now_ns: int) -> None:
-        """It was probed, or somebody else's probe of it succeeded."""
+        """Restart a member's interval, because we started a probe or a relay reached it."""
         beat = self.beats.get(name)
         if beat is not None:
             beat.last_ns = now_ns
             beat.interval_ns = self._jittered(beat.base_ns)
 
     def _jittered(self, interval_ns: int) -> int:
-        # Jitter of a tenth either way lets one of two that watch each other be first, and stay first.
+        # Jitter of 10% lets one of two members that watch each other probe first, and stay first.
         return int(interval_ns * (0.9 + 0.2 * self._random.random()))
