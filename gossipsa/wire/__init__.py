@@ -1,0 +1,15 @@
+"""Encoding, authentication and encryption of the traffic between gateways. This package does no IO.
+
+docs/internals/protocol.md specifies the formats. Start with `sessions` for the transport, or with `keyring`
+for the trust model.
+
+- Encoding: `codec`, `levels` (compatibility with older releases), `text_form`.
+- Trust: `identity`, `trust`, `authority`, `enrolment`, `keyring`, `calendar`.
+- Keys: `gateway_keys`, `key_pair`, `signing`.
+- First contact and handshakes: `introduction`, `handshake`, `greetings`, `noise`, `noise_handshake`,
+  `old_handshake`.
+- Sessions: `sessions`, `conversation`, `channel`.
+
+To seal is to encrypt and authenticate; to open is to verify and decrypt. `boot` is the instance ID of one run
+of a daemon.
+"""

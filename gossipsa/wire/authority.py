@@ -1,7 +1,7 @@
-"""What a mesh authority does: issue identities, take them back, and give way to another authority.
+"""The operations of a mesh authority: issuing and revoking mesh identities, and rotating the authority key.
 
-Every change takes the trust list as it is and returns the next version of it. Pure; the operator's commands
-(`gossipsa authority`) keep the files.
+The functions are pure. Each change takes the current trust list and returns its next version. The `gossipsa
+authority` commands read and write the files.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from gossipsa.wire.trust import (
 
 
 class AuthorityError(CallerError):
-    """An authority was asked for what it cannot do. Nothing was signed."""
+    """The authority cannot perform the requested operation. Nothing was signed."""
 
 
 def first_trust_list(mesh: str, authority: SigningKey) -> TrustList:
-    """The first list of a new mesh. Raises AuthorityError: a label that is none."""
+    """Create the trust list of a new mesh. Raises AuthorityError if the mesh name is invalid."""
     unsigned = (mesh, 1, (authority.public,), (), (), (), authority.public, bytes(SIGNATURE_BYTES))
     try:
         trust = msgspec.convert(unsigned, TrustList)
@@ -47,15 +47,15 @@ def issue(
     not_before_s: int,
     not_after_s: int,
 ) -> Identity:
-    """An identity for the keys of a request.
+    """Issue a mesh identity for the keys in a request.
 
     Args:
         serial: SERIAL_BYTES fresh random bytes.
 
     Raises:
-        AuthorityError: the list does not trust this authority, the name is revoked at that time, or the
-            values make no identity.
-        IdentityError: the texts are too long together.
+        AuthorityError: the authority is not in the trust list, the name is revoked as of `not_before_s`,
+            or a value is invalid.
+        IdentityError: mesh, name, site and zone are too long together.
     """
     _check_trusted(trust, authority)
     assert len(serial) == SERIAL_BYTES
@@ -94,11 +94,11 @@ def revoke(
     names: tuple[str, ...] = (),
     now_s: int,
 ) -> TrustList:
-    """The next list, without these identities: by serial, or all that were issued for a name until now.
+    """Return the next trust list, revoking these serials and all identities issued so far for these names.
 
     Raises:
-        AuthorityError: the list does not trust this authority, or has no room.
-        TrustError: the list gets too long.
+        AuthorityError: the authority is not in the trust list, or the list is full.
+        TrustError: the encoded list would be too long.
     """
     _check_trusted(trust, authority)
     revoked = {entry.name: entry.until_s for entry in trust.revoked_names}
@@ -112,15 +112,15 @@ def revoke(
 
 
 def end_level(trust: TrustList, authority: SigningKey, level: int) -> TrustList:
-    """The next list, by which nobody speaks with gateways of this protocol level. Raises as `revoke`."""
+    """Return the next trust list, which disables this protocol level in the mesh. Raises as `revoke` does."""
     return revoke(trust, authority, serials=(serial_of_level(level),), now_s=0)
 
 
 def add_successor(trust: TrustList, authority: SigningKey, successor: bytes) -> TrustList:
-    """The next list, which trusts a new authority too, in the name of the one that signs.
+    """Return the next trust list, with `successor` added as an authority and endorsed by `authority`.
 
     Raises:
-        AuthorityError: the list does not trust the one, or trusts the other already, or has no room.
+        AuthorityError: `authority` is not in the list, `successor` already is, or the list is full.
     """
     _check_trusted(trust, authority)
     if successor in trust.authorities:
@@ -134,10 +134,10 @@ def add_successor(trust: TrustList, authority: SigningKey, successor: bytes) -> 
 
 
 def retire(trust: TrustList, authority: SigningKey, retired: bytes) -> TrustList:
-    """The next list, which does not trust that authority any more: nor any identity that it signed.
+    """Return the next trust list, without the authority `retired`. The identities it signed become invalid.
 
     Raises:
-        AuthorityError: the list does not trust both, or they are the same.
+        AuthorityError: one of the two authorities is not in the list, or they are the same.
     """
     _check_trusted(trust, authority)
     if retired == authority.public:
@@ -161,7 +161,7 @@ def _check_trusted(trust: TrustList, authority: SigningKey) -> None:
 def _next(trust: TrustList, authority: SigningKey, **changes: object) -> TrustList:
     try:
         changed = msgspec.structs.replace(trust, version=trust.version + 1, **changes)
-        # Constraints hold for decoded values only.
+        # msgspec checks constraints only when it decodes, so convert the value there and back.
         checked: TrustList = msgspec.convert(msgspec.to_builtins(changed, builtin_types=(bytes,)), TrustList)
     except (msgspec.ValidationError, ValueError) as error:
         raise AuthorityError(f"cannot update the trust list: {error}") from None

@@ -1,4 +1,4 @@
-"""The date, asked for once: validity needs it, and nothing else may depend on a clock that jumps."""
+"""The date for validity checks. The wall clock is read only once, so that clock steps have no effect."""
 
 from __future__ import annotations
 
@@ -8,32 +8,32 @@ _NS_PER_S = 1_000_000_000
 
 
 class Calendar:
-    """Unix seconds at the start, counted on by the monotonic clock.
+    """Unix time, read at startup and then advanced by the monotonic clock.
 
-    A clock outside of our own identity's validity is wrong, or we are: it is moved into it, so that a host
-    without battery that believes in 1970 still judges others sensibly.
+    The start time is clamped to the validity period of our own mesh identity. A host without a clock battery
+    that boots in 1970 can then still validate the identities of other gateways.
 
     Args:
-        unix_s: what the host's clock says.
-        earliest_s, latest_s: the validity of our own identity.
+        unix_s: the host's wall clock.
+        earliest_s, latest_s: the validity period of our own mesh identity.
     """
 
     def __init__(self, unix_s: int, *, earliest_s: int, latest_s: int) -> None:
         self._unix_s = unix_s
         self._start_s = min(max(unix_s, earliest_s), latest_s)
         self.is_implausible = not earliest_s - CLOCK_TOLERANCE_S <= unix_s <= latest_s
-        """True if the host's clock contradicts our identity."""
+        """True if the host's clock is outside the validity period of our mesh identity."""
         self._started_ns: int | None = None
         self._now_ns = 0
 
     def advance(self, now_ns: int) -> None:
-        """The monotonic clock goes on; it begins with the first call."""
+        """Advance to this monotonic time. The first call sets the starting point."""
         if self._started_ns is None:
             self._started_ns = now_ns
         self._now_ns = max(now_ns, self._started_ns)
 
     def renew(self, *, earliest_s: int, latest_s: int) -> None:
-        """Our identity has another validity. It was issued before it came here: so late it is at least."""
+        """Clamp the date to a renewed identity's validity period. Its issue time cannot be in the future."""
         elapsed_s = self.now_s - self._start_s
         self._start_s = min(max(self._unix_s, earliest_s - elapsed_s), latest_s)
         unix_s = self._unix_s + elapsed_s
@@ -41,5 +41,5 @@ class Calendar:
 
     @property
     def now_s(self) -> int:
-        """Unix seconds."""
+        """The current time in Unix seconds."""
         return self._start_s + (self._now_ns - (self._started_ns or 0)) // _NS_PER_S

@@ -1,4 +1,4 @@
-"""How sealed messages travel."""
+"""The two channels of a session, UDP and TCP, and the error for a packet that is rejected."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from gossipsa.errors import PeerError
 
 
 class Channel(IntEnum):
-    """How a message travels. The numbers stand in its header."""
+    """The transport of a message: UDP or TCP. The value is the packet kind in its header."""
 
     DATAGRAM = 3
     STREAM = 4
 
 
 UNEXPECTED_WELCOME = "unexpected welcome"
-"""Why an answer to a greeting is refused that was answered before, or never made."""
+"""The `SealError` reason for a welcome that matches no pending hello."""
 
 
 class SealError(PeerError):
-    """A message that cannot be opened. `reason` is one of a fixed set of words, fit for a metric."""
+    """A received packet is rejected. `reason` is one of a fixed set of strings, usable as a metric label."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)

@@ -1,7 +1,7 @@
-"""MessagePack encoding of everything that travels between gateways.
+"""MessagePack encoding of all values that gateways exchange.
 
-Values are msgspec structs, encoded as arrays. Wrong types and wrong lengths are refused; fields at the end
-that only a later release knows are skipped (see `levels`).
+Values are msgspec structs, encoded as arrays. Decoding rejects wrong types and lengths, and skips trailing
+fields that a later release has added (see `levels`).
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ T = TypeVar("T")
 _ADDRESSES_MAX = 1_024
 
 SECRET_BYTES_MAX = 2_048
-"""Twice the longest shared secret there is, that of the 8192-bit MODP group."""
+"""Twice the size of the longest shared secret, that of the 8192-bit MODP group."""
 
 
 class Value(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
-    """Base of the values that travel: immutable, an array on the wire.
+    """Base class of the values that gateways exchange: immutable, and encoded as an array.
 
-    They cannot be part of a cycle: the garbage collector need not look at them, and there are millions.
+    Garbage collector tracking is off, because values cannot form cycles and there can be millions.
     """
 
 
 class MessageDecodeError(PeerError):
-    """Bytes that are no message of this version of gossipsa."""
+    """The bytes are not a valid message for this version of gossipsa."""
 
 
 def _encode_extension(value: object) -> object:
-    # By far the most frequent first, and without the calls that `packed` takes.
+    # Fast path for the most frequent type, which also avoids the overhead of `packed`.
     if type(value) is IPv4Address:
         return int(value).to_bytes(4, "big")
     if isinstance(value, Secret):
@@ -59,7 +59,7 @@ def _decode_extension(wanted: Any, value: Any) -> object:
 
 @lru_cache(maxsize=_ADDRESSES_MAX)
 def _address(packed: bytes) -> IPv4Address | IPv6Address:
-    """The same few addresses come over and over again: ends of selectors, a gateway's own."""
+    """Decode an address. Cached, because selector bounds and gateway addresses recur constantly."""
     if len(packed) == 4:
         return IPv4Address(packed)
     if len(packed) == 16:
@@ -87,5 +87,5 @@ class Decoder(Generic[T]):
         try:
             return self._decoder.decode(data)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, ValueError) as error:
-            # The text of a validation error names fields and types, never values.
+            # Safe to pass on: a validation error names fields and types, never values.
             raise MessageDecodeError(str(error)) from None

@@ -1,4 +1,4 @@
-"""One gateway's sessions with another one, the handshake under way, and what waits for it."""
+"""The session state for one peer gateway: its sessions, pending handshakes and queued messages."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ HELLO_INTERVAL_NS = 100_000_000
 _WINDOW_PACKETS = 1024
 
 Payload = bytes | Callable[[int], bytes]
-"""What is said, or how it is encoded for a gateway of some level; that may raise NotAtLevelError."""
+"""A message as bytes, or a function that encodes it for a protocol level and may raise NotAtLevelError."""
 
 
 def encoded(payload: Payload, level: int) -> bytes:
-    """Raises NotAtLevelError."""
+    """Return the payload's bytes for a protocol level. Raises NotAtLevelError."""
     return payload if isinstance(payload, bytes) else payload(level)
 
 
 class _Sealer:
-    """What is sent on one channel of a session."""
+    """The sending state of one channel of a session: its cipher and counter."""
 
     __slots__ = ("_cipher", "_counter", "_prefix")
 
@@ -45,7 +45,7 @@ class _Sealer:
 
 
 class _Opener:
-    """What arrives on one channel of a session."""
+    """The receiving state of one channel of a session: its cipher and replay window."""
 
     __slots__ = ("_cipher", "_window")
 
@@ -54,7 +54,7 @@ class _Opener:
         self._window = ReplayWindow(window_packets=_WINDOW_PACKETS, extended=True)
 
     def open(self, data: bytes) -> bytes:
-        """Raises SealError."""
+        """Check a packet against the replay window and decrypt it. Raises SealError."""
         header = data[:HEADER_BYTES]
         counter = int.from_bytes(header[-8:], "big")
         is_next = counter == self._window.top_sequence + 1
@@ -66,11 +66,11 @@ class _Opener:
 
 
 class Session:
-    """One direction pair of keys. Mutable: counters and replay windows.
+    """The keys, counters and replay windows that we share with one instance of a peer.
 
     Args:
-        version: of the handshake that made it.
-        hello, welcome: if the peer asked for it: what it said, and what we answered.
+        version: the version of the handshake that created the session.
+        hello, welcome: the peer's hello and our response, if the peer initiated the session.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class Session:
         self.boot: BootId = peer.boot
         self.level = min(peer.level, LEVEL)
         self.number = peer.number if hello else 0
-        """Of the hello by which the peer asked for it."""
+        """The handshake number of the peer's hello; 0 if we initiated."""
         self.hello = hello
         self.welcome = welcome
         self._sealers = {
@@ -92,26 +92,26 @@ class Session:
         }
         self._openers = {channel: _Opener(cipher) for channel, cipher in agreement.theirs.items()}
         self.made_ns = now_ns
-        # By the first message that arrives on it: only then the peer is sure to have kept the session.
+        # Set when the first packet arrives on the session, which proves that the peer has kept it.
         self.confirmed = False
-        # By one with another boot of the peer: nothing is sent on it any more.
+        # Set when another instance of the peer takes over. Nothing more is sent on this session.
         self.superseded = False
 
     @property
     def initiated(self) -> bool:
-        """True if we asked for it."""
+        """True if we initiated the handshake."""
         return not self.hello
 
     def seal(self, channel: Channel, payload: bytes) -> bytes:
         return self._sealers[channel].seal(payload)
 
     def open(self, channel: Channel, data: bytes) -> bytes:
-        """Raises SealError."""
+        """Verify and decrypt a packet. Raises SealError."""
         return self._openers[channel].open(data)
 
 
 class Waiting(msgspec.Struct, frozen=True):
-    """What cannot be sealed before there is a session."""
+    """A message that is queued until a session exists."""
 
     channel: Channel
     payload: Payload
@@ -119,37 +119,39 @@ class Waiting(msgspec.Struct, frozen=True):
 
 
 class Conversation:
-    """All that Sessions knows about one gateway."""
+    """The state that `Sessions` keeps for one peer gateway."""
 
     def __init__(self, peer: Peer) -> None:
         self.name = peer.name
         self.public_key = peer.identity.exchange_key
         self.sessions: list[Session] = []
         self.pending: dict[int, PendingHello] = {}
-        """By version: the hellos that are under way."""
+        """Our unanswered hellos, by handshake version."""
         self.hello_due_ns = 0
         self.hello_interval_ns = HELLO_INTERVAL_NS
         self.hello_tries = 0
         self.asks_for_better = False
-        """True if the hello of a worse version was answered, and that of a better one not yet."""
+        """True if the hello of an older version was answered while that of a newer one is still pending."""
         self.queue: deque[Waiting] = deque()
         self.queue_bytes = 0
-        # Of all sessions together: the peer may prefer another one than we do.
+        # These times cover all sessions, because the peer may send on a different one than we do.
         self.heard_ns = 0
         self.spoke_ns = 0
         self._newest: Session | None = None
-        """As it was found last; None once anything has changed."""
+        """The cached result of `newest`; None after a change."""
         self._met_boot: BootId | None = None
         self._met_level = LEVEL
 
     @property
     def level(self) -> int:
-        """What the peer's present boot can read. As long as nothing is known, it is taken for one like us:
-        what is said waits for the handshake that tells."""
+        """The protocol level of the peer's current instance.
+
+        Until a handshake reveals it, this is our own level. Messages wait for that handshake anyway.
+        """
         return self._met_level
 
     def meet(self, session: Session) -> None:
-        """The peer is sure to be this boot, and of this level at least."""
+        """Record the session's instance as the peer's current one, and update its protocol level."""
         if session.superseded:
             return
         if session.boot != self._met_boot:
@@ -158,16 +160,17 @@ class Conversation:
             self.learn(known)
 
     def learn(self, session: Session) -> None:
-        """Whatever becomes of a session, its greeting told the level of a boot."""
+        """Raise the peer's protocol level to that of a session with its current instance, confirmed
+        or not."""
         if session.boot == self._met_boot:
             self._met_level = max(session.level, self._met_level)
 
     def is_old(self, boot: BootId) -> bool:
-        """True for a boot that has been asked for a better session than one of the oldest level before."""
+        """Return True if an earlier handshake showed that this instance has only the oldest level."""
         return boot == self._met_boot and self._met_level == OLDEST_LEVEL
 
     def newest(self, now_ns: int) -> Session | None:
-        """The session to speak on. The initiator has to speak first, so it may have an unconfirmed one."""
+        """Return the session to send on, or None. It may be unconfirmed if we initiated it."""
         best = self._newest
         if best is not None and now_ns - best.made_ns < SESSION_AGE_MAX_NS:
             return best
@@ -184,19 +187,22 @@ class Conversation:
         return best
 
     def sessions_changed(self) -> None:
-        """One came or went, was confirmed or superseded, or is so no more: another one may be the newest."""
+        """Invalidate the cached `newest`, after a session is added or removed or its flags change."""
         self._newest = None
 
     def supersede_other_boots(self, session: Session) -> None:
-        """A new boot is spoken to. What an older one still says is heard: if two hosts have one identity, the
-        words by which one of them yields."""
+        """Stop sending on older sessions with other instances of the peer.
+
+        Those sessions still receive. If two hosts share an identity, one of them uses its session to announce
+        that it gives up the name.
+        """
         for old in self.sessions:
             if old.boot != session.boot and old.made_ns <= session.made_ns:
                 old.superseded = True
         self.sessions_changed()
 
     def supersede(self, boot: BootId) -> None:
-        """The peer has another boot now, of which nothing is known yet."""
+        """Stop sending to this instance, because the peer has restarted."""
         for session in self.sessions:
             if session.boot == boot:
                 session.superseded = True

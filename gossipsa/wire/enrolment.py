@@ -1,8 +1,8 @@
-"""How a gateway gets into a mesh with two texts: its request to the authority, and the token in answer.
+"""The two texts that enrol a gateway in a mesh: its request to the authority, and the join token in reply.
 
-Nothing in either is secret. The gateway's private key never leaves it, and without that key an identity is
-of no use: who steals a token learns names and addresses. Who can change one on its way could bring a gateway
-into another mesh; so both sides show the authority's key, for operators to compare.
+Neither is secret. The private key never leaves the gateway and a mesh identity is useless without it, so a
+stolen token reveals only names and addresses. An attacker who can replace a token in transit could enrol the
+gateway in another mesh. Both sides therefore display the authority's key for the operator to compare.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ SEEDS_MAX = 8
 
 
 class EnrolmentError(PeerError):
-    """Bytes that are no request, or no token."""
+    """A request or join token is malformed."""
 
 
 class GatewayRequest(IdentityRequest, frozen=True):
-    """A request that also says who the gateway would be, and where it is reached. The authority decides."""
+    """An identity request with a proposed name, location and endpoint. The authority may override them."""
 
     name: Place = ""
     site: Place = ""
@@ -44,18 +44,18 @@ class GatewayRequest(IdentityRequest, frozen=True):
 
 
 class JoinToken(Value, frozen=True):
-    """All that a gateway needs to join, beside its private key."""
+    """Everything that a gateway needs to join a mesh, apart from its private key."""
 
     identity: Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)]
     trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
     seeds: Annotated[tuple[Endpoint, ...], Meta(max_length=SEEDS_MAX)]
-    """Where other gateways of the mesh are."""
+    """The endpoints of other gateways in the mesh."""
     seed_names: Annotated[tuple[Annotated[str, Meta(max_length=260)], ...], Meta(max_length=SEEDS_MAX)] = ()
     """Further seeds, each as `NAME:PORT` with a DNS name. Versions before 0.3.0 ignore them."""
 
 
 class Invitation(Value, frozen=True):
-    """A token, read and checked."""
+    """A decoded join token whose signatures have been verified."""
 
     identity: Identity
     trust: TrustList
@@ -73,7 +73,7 @@ _TOKEN_DECODER: Decoder[JoinToken] = Decoder(JoinToken)
 
 
 def decode_gateway_request(data: bytes) -> GatewayRequest:
-    """Reads what `gossipsa init`, `genkey` or `request` print. Raises PeerError."""
+    """Decode a request from `gossipsa init`, `genkey` or `request`. Raises PeerError if it is invalid."""
     decode_request(data)
     try:
         request = _REQUEST_DECODER.decode(data)
@@ -85,7 +85,7 @@ def decode_gateway_request(data: bytes) -> GatewayRequest:
 
 
 def decode_token(data: bytes) -> Invitation:
-    """Reads a token. Raises PeerError: malformed, or something in it is not signed."""
+    """Decode a join token. Raises PeerError if it is malformed or a signature is invalid."""
     try:
         token = _TOKEN_DECODER.decode(data)
     except MessageDecodeError as error:

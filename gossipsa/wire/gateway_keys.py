@@ -1,4 +1,4 @@
-"""A gateway's secret: one seed, from which its signing key and its key for handshakes are derived."""
+"""Derivation of a gateway's signing key and handshake key from the seed in its private key file."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ SEED_BYTES = 32
 
 
 class GatewayKeys(msgspec.Struct, frozen=True):
-    """Both keys of a gateway."""
+    """The two key pairs of a gateway."""
 
     signing: SigningKey
-    """Ed25519: signs what the gateway says of itself."""
+    """The Ed25519 key, which signs the gateway's statements."""
     exchange: KeyPair
-    """X25519: the static key of its handshakes."""
+    """The static X25519 key for handshakes."""
 
     @classmethod
     def from_seed(cls, seed: bytes) -> GatewayKeys:
-        """Raises CallerError if the seed is not SEED_BYTES long."""
+        """Derive both keys. Raises CallerError if the seed is not SEED_BYTES long."""
         if len(seed) != SEED_BYTES:
             raise CallerError(f"a gateway's private key must have {SEED_BYTES} bytes, not {len(seed)}")
         return cls(

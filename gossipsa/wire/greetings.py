@@ -1,4 +1,4 @@
-"""Hellos of ours that are under way, and answers to those of others."""
+"""Runs handshakes: sends and retransmits our hellos, and answers the hellos of other gateways."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
 
 _HELLO_INTERVAL_MAX_NS = 1_000_000_000
 _BETTER_HELLOS_MAX = 3
-"""How often a better session is asked for after a worse one has come about: the first hellos may be lost."""
+"""How many hellos try the newest version after an older one has succeeded. The first may have been lost."""
 _NUMBERS_A_SECOND = 1 << 20
 
 HANDSHAKES: MappingProxyType[int, handshake.Handshake] = MappingProxyType(
     {handshake.WIRE_VERSION: old_handshake, handshake.NOISE_VERSION: noise_handshake}
 )
-"""By version; the later ones are the better ones."""
+"""The handshake implementations by version. A higher version is preferred."""
 
 
 class Greetings:
-    """Makes handshakes, of all versions that are spoken.
+    """Runs the handshakes of all supported versions.
 
     Args:
-        versions: those that this gateway speaks.
-        entropy: returns that many fresh random bytes; used for ephemeral keys and session indexes.
+        versions: the handshake versions that this gateway supports.
+        entropy: returns the given number of random bytes, for ephemeral keys and session indexes.
     """
 
     def __init__(
@@ -45,12 +45,12 @@ class Greetings:
         self._number = 0
 
     def greeted(self, ephemeral: bytes) -> GatewayName | None:
-        """The gateway to which a hello of ours with this ephemeral key is under way."""
+        """Return the gateway to which we have a pending hello with this ephemeral key, or None."""
         conversation = self._by_ephemeral.get(ephemeral)
         return conversation.name if conversation else None
 
     def hellos(self, conversation: Conversation, now_ns: int) -> tuple[bytes, ...]:
-        """What to say now to get a session, the best version first. Nothing if it was said just before."""
+        """Return the hellos to send, newest version first, or none if no retransmission is due yet."""
         if now_ns < conversation.hello_due_ns:
             return ()
         if not conversation.pending or conversation.asks_for_better:
@@ -58,8 +58,11 @@ class Greetings:
         return self._repeat(conversation, now_ns)
 
     def better_hellos(self, conversation: Conversation, session: Session, now_ns: int) -> tuple[bytes, ...]:
-        """What to say now to get a better session than the one in use. A gateway that may be too old for one
-        is asked some times, and one that is known to speak the best version until it has answered."""
+        """Return the hellos that try to replace a session with one of the newest handshake version.
+
+        A peer that may be too old gets a few attempts. A peer that is known to support the version is retried
+        until it answers.
+        """
         best = self._versions[0]
         if session.version == best or now_ns < conversation.hello_due_ns:
             return ()
@@ -74,16 +77,16 @@ class Greetings:
         return self._repeat(conversation, now_ns)
 
     def end(self, conversation: Conversation) -> None:
-        """No answer is awaited any more."""
+        """Abandon all pending hellos to this peer."""
         for version in tuple(conversation.pending):
             self._end(conversation, version)
         conversation.asks_for_better = False
 
     def answer(self, conversation: Conversation, data: bytes, now_ns: int) -> Session | None:
-        """Makes the session that a hello asks for; None if there is a better one with the same boot.
+        """Create the session for a hello. Return None if the instance has one of a newer version.
 
         Raises:
-            SealError: not from that gateway, or older than what it said since.
+            SealError: the hello is forged or replayed, or its version is disabled in the mesh.
         """
         version = data[0]
         if self._has_ended(version):
@@ -107,7 +110,7 @@ class Greetings:
         )  # fmt: skip
 
     def accept(self, data: bytes, now_ns: int) -> tuple[Conversation, Session]:
-        """Makes the session to which a welcome answers. Raises SealError."""
+        """Complete our handshake with a welcome and return the new session. Raises SealError."""
         version, index = data[0], data[2 : handshake.WELCOME_HEADER_BYTES]
         conversation = self._by_index.get(index)
         pending = conversation.pending.get(version) if conversation else None
@@ -139,7 +142,7 @@ class Greetings:
         conversation.hello_tries = 0
 
     def _has_ended(self, version: int) -> bool:
-        """True if only releases of a level need it that the mesh has left behind."""
+        """Return True if this handshake version serves only a protocol level that the trust list disables."""
         return version == handshake.WIRE_VERSION and self._keyring.trust.has_ended(OLDEST_LEVEL)
 
     @staticmethod
@@ -155,7 +158,7 @@ class Greetings:
         del self._by_ephemeral[pending.ephemeral.public]
 
     def _greeting(self) -> Greeting:
-        """Its number is greater than that of any before, also of earlier boots if the clock was right."""
+        """Build a greeting. Its number increases strictly, also across restarts if the clock is right."""
         self._number = max(self._number + 1, self._keyring.calendar.now_s * _NUMBERS_A_SECOND)
         return Greeting(self._entropy(handshake.SESSION_INDEX_BYTES), self._boot, LEVEL, self._number)
 

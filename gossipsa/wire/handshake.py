@@ -1,17 +1,17 @@
-"""What the handshakes of all protocol levels have in common.
+"""The packet format and interfaces that all handshake versions share.
 
     hello      version, 1, hint of the sender (8 B), ephemeral key (32 B), sealed greeting
     welcome    version, 2, session index of the initiator (8 B), ephemeral key (32 B), sealed greeting
 
-There are two versions: 1 of level 1 (`old_handshake`), and 2 of all later levels (`noise_handshake`).
+Protocol level 1 uses version 1 (`old_handshake`). All later levels use version 2 (`noise_handshake`).
 
-Keys of a session come from all four exchanges of two static and two ephemeral keys: a stolen static key
-opens nothing that was recorded (forward secrecy), and speaks for its own gateway only. A replayed hello may
-be answered, but the answer is of no use without the ephemeral key: the answerer takes a session up only when
-the first sealed message arrives on it.
+Session keys depend on all four Diffie-Hellman results of the two static and two ephemeral keys. A stolen
+static key therefore cannot decrypt recorded traffic (forward secrecy), and impersonates only its own gateway.
+A replayed hello may be answered, but the welcome is useless without the ephemeral key, and the responder uses
+a session only after it has received a packet on it.
 
-Mesh and names of both are part of what is agreed upon: gateways of two meshes never understand each other,
-and a key that was certified under two names opens nothing under the wrong one.
+The handshake is bound to the mesh name and both gateway names. It fails between different meshes, and if a
+key that was certified under two names is used under the wrong one.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ EPHEMERAL_BYTES = 32
 HELLO_HEADER_BYTES = 2 + KEY_HINT_BYTES
 WELCOME_HEADER_BYTES = 2 + SESSION_INDEX_BYTES
 HANDSHAKE_BYTES_MAX = 256
-"""Of a hello or welcome of any release."""
+"""Maximum size of a hello or welcome, in any release."""
 
 WIRE_VERSION = 1
-"""Of the first handshake, and of everything that is said in the clear."""
+"""The version byte of the first handshake, and of all unencrypted first-contact packets."""
 NOISE_VERSION = 2
 _VERSIONS = (WIRE_VERSION, NOISE_VERSION)
 
@@ -47,18 +47,18 @@ class HandshakeError(PeerError):
 
 
 class Greeting(msgspec.Struct, frozen=True):
-    """What each side says of itself, under seal."""
+    """The encrypted payload in which each side of a handshake describes itself."""
 
     session_index: bytes
-    """Stands in front of what the other side sends in the session."""
+    """The index that the other side must put in the header of each packet of the session."""
     boot: BootId
     level: int = 1
     number: int = 0
-    """Grows with every hello of a gateway."""
+    """The handshake number. It increases with each hello of a gateway, which exposes replays."""
 
 
 class Parties(msgspec.Struct, frozen=True):
-    """Who speaks with whom."""
+    """The static keys and names of the two sides of a handshake."""
 
     own: KeyPair
     peer_public: bytes
@@ -67,16 +67,16 @@ class Parties(msgspec.Struct, frozen=True):
 
 
 class Cipher(Protocol):
-    """Seals or opens what goes one way on one channel of a session."""
+    """The AEAD cipher for one direction of one channel of a session."""
 
     def seal(self, counter: int, header: bytes, payload: bytes) -> bytes: ...
 
     def open(self, counter: int, header: bytes, sealed: bytes) -> bytes:
-        """Raises SealError."""
+        """Verify and decrypt a payload. Raises SealError."""
 
 
 class Agreement(msgspec.Struct, frozen=True):
-    """What a side has after the handshake."""
+    """The result of a handshake: the peer's greeting, and the ciphers for sending and receiving."""
 
     peer: Greeting
     ours: dict[Channel, Cipher]
@@ -84,7 +84,7 @@ class Agreement(msgspec.Struct, frozen=True):
 
 
 class PendingHello(Protocol):
-    """What an initiator remembers between hello and welcome."""
+    """The initiator's state between sending the hello and receiving the welcome."""
 
     @property
     def session_index(self) -> bytes: ...
@@ -97,26 +97,26 @@ class PendingHello(Protocol):
         """The hello as sent, for retransmission."""
 
     def accept(self, welcome: bytes) -> Agreement:
-        """Opens the welcome that answers this hello. Raises HandshakeError."""
+        """Complete the handshake with the peer's welcome. Raises HandshakeError."""
 
 
 class HeardHello(Protocol):
-    """A genuine hello of a peer."""
+    """A received hello that has been authenticated."""
 
     @property
     def peer(self) -> Greeting: ...
 
     def answer(self, greeting: Greeting, *, ephemeral_private: bytes) -> tuple[bytes, Agreement]:
-        """Returns the welcome as well. Raises HandshakeError."""
+        """Return the welcome to send and the handshake's result. Raises HandshakeError."""
 
 
 class Handshake(Protocol):
-    """One version of it: a module."""
+    """The interface of a module that implements one handshake version."""
 
     def make_hello(
         self, parties: Parties, greeting: Greeting, *, own_hint: bytes, ephemeral_private: bytes
     ) -> PendingHello:
-        """Asks a gateway for a session.
+        """Start a handshake as the initiator.
 
         Args:
             own_hint: our `key_hint`.
@@ -124,27 +124,27 @@ class Handshake(Protocol):
         """
 
     def open_hello(self, data: bytes, parties: Parties) -> HeardHello:
-        """Raises HandshakeError: malformed, or not from that gateway."""
+        """Authenticate a hello. Raises HandshakeError if it is malformed or not from that peer."""
 
 
 def key_hint(mesh: str, name: GatewayName, public_key: bytes) -> bytes:
-    """Short name of an identity, by which a responder finds the gateway that a hello claims to come from."""
+    """Return the short hash by which a responder looks up the claimed sender of a hello."""
     named = _texts(mesh, name) + public_key
     return hashlib.blake2b(named, digest_size=KEY_HINT_BYTES, person=b"gossipsa hint").digest()
 
 
 def pair_context(mesh: str, initiator: GatewayName, responder: GatewayName) -> bytes:
-    """Who means to speak with whom, and in which mesh: what a handshake begins with."""
+    """Return the handshake's prologue: the names of the mesh, the initiator and the responder."""
     return _texts(mesh, initiator, responder)
 
 
 def is_hello(data: bytes) -> bool:
-    """By its header alone."""
+    """Return True if the header is that of a hello. The rest is not checked."""
     return len(data) > 1 and data[1] == HELLO and data[0] in _VERSIONS
 
 
 def is_handshake(data: bytes) -> bool:
-    """By its header alone: a hello, or a welcome."""
+    """Return True if the header is that of a hello or welcome. The rest is not checked."""
     return len(data) > 1 and data[1] in (HELLO, WELCOME) and data[0] in _VERSIONS
 
 
@@ -157,5 +157,5 @@ def ephemeral_of_hello(hello: bytes) -> bytes:
 
 
 def _texts(*texts: str) -> bytes:
-    """Texts that cannot run into each other."""
+    """Concatenate strings unambiguously, each with a length prefix."""
     return b"".join(len(data).to_bytes(2, "big") + data for data in (text.encode() for text in texts))

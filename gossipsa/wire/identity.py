@@ -1,7 +1,7 @@
-"""Identities: what the operator's mesh authority says about a gateway, and what a gateway asks it to say.
+"""Mesh identities, which the authority signs for gateways, and the requests for them.
 
-An identity binds a name, and with it a place, to two public keys for a time. It is public: whoever holds it
-can show it, and only the gateway that has the keys can speak under it.
+A mesh identity binds a name, site and zone to two public keys for a validity period. Like a certificate, it
+is public: only the gateway that has the private keys can authenticate with it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from gossipsa.wire.key_pair import PUBLIC_KEY_BYTES
 from gossipsa.wire.signing import SIGNATURE_BYTES, SIGNING_KEY_BYTES, Domain, SigningKey, is_signed
 
 IDENTITY_BYTES_MAX = 512
-"""An identity as it travels. Names far from ASCII may have fewer than their 64 characters for it."""
+"""Maximum size of an encoded identity. Non-ASCII names may reach it with fewer than 64 characters each."""
 SERIAL_BYTES = 8
 UNIX_S_MAX = 1 << 40
-"""Some 35,000 years on."""
+"""About 35,000 years after 1970."""
 
 Label = Annotated[str, Meta(min_length=1, max_length=64)]
 Place = Annotated[str, Meta(max_length=64)]
@@ -34,7 +34,7 @@ UnixSeconds = Annotated[int, Meta(ge=0, le=UNIX_S_MAX)]
 
 
 class IdentityError(PeerError):
-    """Bytes that are no identity, or no request for one, or not signed by whom they name."""
+    """A mesh identity or identity request is malformed, or its signature is invalid."""
 
 
 class Identity(Value, frozen=True):
@@ -93,10 +93,10 @@ _REQUEST_DECODER: Decoder[IdentityRequest] = Decoder(IdentityRequest)
 
 
 def decode_identity(data: bytes) -> Identity:
-    """Reads an identity, and checks that it is signed by the authority that it names.
+    """Decode a mesh identity, and verify its signature against the authority that it names.
 
     Raises:
-        IdentityError: malformed, another encoding than ours, too long, or not signed so.
+        IdentityError: it is malformed, too long, not canonically encoded, or has an invalid signature.
     """
     if len(data) > IDENTITY_BYTES_MAX:
         raise IdentityError(f"a mesh identity must have at most {IDENTITY_BYTES_MAX} bytes, not {len(data)}")
@@ -104,7 +104,7 @@ def decode_identity(data: bytes) -> Identity:
         identity = _IDENTITY_DECODER.decode(data)
     except MessageDecodeError as error:
         raise IdentityError(f"invalid mesh identity: {error}") from None
-    # One identity has one form: whoever compares bytes compares identities.
+    # Require the canonical encoding, so that identities can be compared as bytes.
     if encode(identity) != data:
         raise IdentityError("invalid mesh identity: the encoding is not canonical")
     if not is_signed(identity.authority, Domain.IDENTITY, _statement(identity), identity.signature):
@@ -115,10 +115,10 @@ def decode_identity(data: bytes) -> Identity:
 
 
 def sign_identity(unsigned: Identity, authority: SigningKey) -> Identity:
-    """The same identity with authority and signature filled in.
+    """Return a copy of the identity with `authority` and `signature` filled in.
 
     Raises:
-        IdentityError: it gets longer than IDENTITY_BYTES_MAX.
+        IdentityError: the result would exceed IDENTITY_BYTES_MAX.
     """
     named = msgspec.structs.replace(unsigned, authority=authority.public)
     signed = msgspec.structs.replace(named, signature=authority.sign(Domain.IDENTITY, _statement(named)))
@@ -128,7 +128,7 @@ def sign_identity(unsigned: Identity, authority: SigningKey) -> Identity:
 
 
 def make_request(keys: GatewayKeys) -> IdentityRequest:
-    """Asks for an identity for these keys."""
+    """Create a signed request for a mesh identity for these keys."""
     signing, exchange = keys.signing.public, keys.exchange.public
     return IdentityRequest(
         signing_key=signing,
@@ -138,10 +138,10 @@ def make_request(keys: GatewayKeys) -> IdentityRequest:
 
 
 def decode_request(data: bytes) -> IdentityRequest:
-    """Reads a request, and checks that it was made with the signing key that it names.
+    """Decode an identity request, and verify its signature against the signing key in it.
 
     Raises:
-        IdentityError: malformed, or not signed so.
+        IdentityError: it is malformed or has an invalid signature.
     """
     try:
         request = _REQUEST_DECODER.decode(data)
@@ -154,7 +154,7 @@ def decode_request(data: bytes) -> IdentityRequest:
 
 
 def is_printable(text: str) -> bool:
-    """True for texts that a log line and a terminal show as they are."""
+    """Return True if the text has no unprintable characters and no leading or trailing whitespace."""
     return text.isprintable() and text == text.strip()
 
 

@@ -1,17 +1,16 @@
-"""First contact, in the clear: a gateway that has only an address shows its identity, and asks for another.
+"""First contact: unencrypted packets by which two gateways exchange mesh identities before a handshake.
 
-All introductions have one length, and nothing that answers a datagram is longer than it: nobody can be
-flooded through us with more than the flooder sends. What is shown is public, and is no proof that the sender
-has the keys: that takes a handshake.
+    introduction   presents the sender's identity and requests the receiver's
+    answer         presents the responder's identity
+    stranger       rejects a hello from a gateway whose identity is unknown
+    trust          carries the trust list to a gateway that has an older one
 
-Where datagrams do not pass, introductions go over streams. A stream is one-way and tells no mesh endpoint, so
-an introduction says where its gateway is reached, signed by that gateway: nobody can have us connect to
-places of his choice, but for those where a gateway of the mesh was.
+Introductions are padded to a fixed length and no response is longer than its request, so a gateway cannot be
+used for traffic amplification. Identities are public. Only a handshake proves that the sender has the keys.
 
-    introduction   shows who asks, and asks who is there
-    answer         shows who is there
-    stranger       answers a hello of a gateway whose identity is not known
-    trust          a trust list, for a gateway that is behind
+If UDP is blocked, introductions are sent over TCP. A connection is one-way and does not reveal the sender's
+mesh endpoint, so an introduction includes the endpoint, signed by its gateway. An attacker can therefore make
+us connect only to endpoints that a gateway of the mesh has used.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ _LENGTH_BYTES = 2
 
 
 class IntroductionError(PeerError):
-    """A datagram of first contact that is malformed."""
+    """A first-contact packet is malformed."""
 
 
 class Introduction(Value, frozen=True):
@@ -68,7 +67,7 @@ _DECODER: Decoder[Introduction] = Decoder(Introduction)
 
 
 def encode_introduction(kind: int, introduction: Introduction) -> bytes:
-    """A datagram of INTRODUCTION_BYTES; `kind` is INTRODUCTION or ANSWER."""
+    """Encode a packet, padded to INTRODUCTION_BYTES. `kind` is INTRODUCTION or ANSWER."""
     body = encode(introduction)
     data = bytes((WIRE_VERSION, kind)) + len(body).to_bytes(_LENGTH_BYTES, "big") + body
     assert len(data) <= INTRODUCTION_BYTES
@@ -76,10 +75,10 @@ def encode_introduction(kind: int, introduction: Introduction) -> bytes:
 
 
 def decode_introduction(data: bytes) -> Introduction:
-    """Reads what `encode_introduction` made. The identity in it is not looked at.
+    """Decode an introduction or answer, without validating the identity in it.
 
     Raises:
-        IntroductionError: malformed, or of another length.
+        IntroductionError: the packet is malformed or has the wrong length.
     """
     if len(data) != INTRODUCTION_BYTES:
         raise IntroductionError(f"an introduction must have {INTRODUCTION_BYTES} bytes, not {len(data)}")
@@ -94,23 +93,23 @@ def decode_introduction(data: bytes) -> Introduction:
 
 
 def endpoint_statement(identity: bytes, endpoint: Endpoint) -> bytes:
-    """What a gateway signs to say where it is reached, in the mesh of its encoded identity."""
+    """Return the statement that a gateway signs to bind an endpoint to its encoded mesh identity."""
     return encode((identity, endpoint))
 
 
 def is_endpoint_genuine(identity: Identity, introduction: Introduction) -> bool:
-    """True if the gateway whose identity is shown says that it is reached there, or once said so."""
+    """Return True if the gateway signed this endpoint. The signature does not prove that it is current."""
     statement = endpoint_statement(introduction.identity, introduction.endpoint)
     return is_signed(identity.signing_key, Domain.ENDPOINT, statement, introduction.signature)
 
 
 def stranger_notice(hello: bytes) -> bytes:
-    """Answers a hello whose sender is not known.
+    """Build the response to a hello from an unknown sender.
 
-    It repeats the hello's ephemeral key: only who sees the hello can make one.
+    It echoes the hello's ephemeral key, so an off-path attacker cannot forge it.
 
     Raises:
-        IntroductionError: no hello.
+        IntroductionError: the packet does not have the length of a hello.
     """
     is_long_enough = HELLO_HEADER_BYTES + EPHEMERAL_BYTES < len(hello) <= HANDSHAKE_BYTES_MAX
     if not is_long_enough or (hello[0] == WIRE_VERSION and len(hello) != HELLO_BYTES):
@@ -119,7 +118,7 @@ def stranger_notice(hello: bytes) -> bytes:
 
 
 def ephemeral_of_notice(data: bytes) -> bytes:
-    """The ephemeral key of the hello that a notice answers. Raises IntroductionError: wrong length."""
+    """Return the ephemeral key in a stranger notice. Raises IntroductionError if the length is wrong."""
     if len(data) != STRANGER_BYTES:
         raise IntroductionError(
             f"an unknown-gateway notice must have {STRANGER_BYTES} bytes, not {len(data)}"
@@ -128,8 +127,8 @@ def ephemeral_of_notice(data: bytes) -> bytes:
 
 
 def trust_datagram(trust_list: bytes) -> bytes:
-    """A trust list as it travels to a gateway with which there is no session.
+    """Build the packet that carries a trust list to a gateway without a session.
 
-    It must not be sent where that would be longer than what it answers, INTRODUCTION_BYTES.
+    To prevent amplification, do not send it if it is longer than the request, INTRODUCTION_BYTES.
     """
     return bytes((WIRE_VERSION, TRUST)) + trust_list

@@ -20,7 +20,7 @@ class KeyPair(msgspec.Struct, frozen=True):
 
     @classmethod
     def from_private(cls, private: bytes) -> KeyPair:
-        """Raises CallerError if `private` is not 32 bytes."""
+        """Derive the public key. Raises CallerError if `private` is not 32 bytes long."""
         if len(private) != PRIVATE_KEY_BYTES:
             raise CallerError(
                 f"an X25519 private key must have {PRIVATE_KEY_BYTES} bytes, not {len(private)}"

@@ -1,4 +1,4 @@
-"""Who we are, whom the mesh trusts, and the identities of other gateways as we come to know them."""
+"""This gateway's keys and mesh identity, the trust list, and the known identities of other gateways."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from gossipsa.wire.signing import Domain, is_signed
 from gossipsa.wire.trust import Refusal, TrustList
 
 PEERS_MAX = 4_096
-"""Only identities that an authority signed get in, one a name."""
+"""Maximum number of peers. Each needs an identity signed by an authority, and a name has one entry."""
 _REFUSALS_KEPT_MAX = 64
 
 
 class UnknownGatewayError(CallerError):
-    """A name whose identity is not known."""
+    """No mesh identity is known for this gateway name."""
 
 
 class Peer(msgspec.Struct, frozen=True):
@@ -30,7 +30,7 @@ class Peer(msgspec.Struct, frozen=True):
 
     identity: Identity
     encoded: bytes
-    """The identity as it travels."""
+    """The identity in its wire encoding."""
 
     @property
     def name(self) -> GatewayName:
@@ -38,15 +38,15 @@ class Peer(msgspec.Struct, frozen=True):
 
 
 class Met(msgspec.Struct, frozen=True):
-    """A genuine identity of this mesh that was shown to us, by whomever."""
+    """A validly signed identity of this mesh that was presented to us, not necessarily by its owner."""
 
     identity: Identity
     is_admitted: bool
-    """False if it does not count: `take_refused` has the reason."""
+    """False if the identity was refused. `Keyring.take_refused` has the reason."""
 
 
 class RefusedIdentity(msgspec.Struct, frozen=True):
-    """An identity that was shown to us and does not count. `reason` is one of a fixed set of words."""
+    """A mesh identity that was refused. `reason` is one of a fixed set of strings."""
 
     name: str
     reason: str
@@ -55,22 +55,21 @@ class RefusedIdentity(msgspec.Struct, frozen=True):
 class Keyring:
     """This gateway's keys and identity, the trust list, and the peers admitted so far.
 
-    A gateway gets new keys by a new identity for its name: every peer goes by the one issued later
-    (`not_before`) from the moment that it is shown, by whomever, whatever the serials. Whoever has the
-    old keys is not heard from then on. Of two issued in the same second for different keys the first one
-    shown counts. What was seen is forgotten at a restart: to take old keys back for good, revoke their
-    identity.
+    A gateway changes its keys by getting a new identity for its name. As soon as a peer sees the identity
+    with the later `not_before_s`, from any source and whatever the serials, it rejects the old keys. Of two
+    identities issued in the same second for different keys, the first one seen wins. A restart forgets this,
+    so revoke the old identity to disable its keys permanently.
 
-    Peers leave when their identities are revoked, expire or lose their authority, and for nothing else: a
-    flood of genuine identities fills the rest of PEERS_MAX, and puts out nobody.
+    A peer is removed only when its identity is revoked, expires or loses its authority. A flood of valid
+    identities can fill the keyring up to PEERS_MAX, but evicts no peer.
 
-    Answers `swim.credentials.Credentials`.
+    Implements `swim.credentials.Credentials`.
 
     Args:
-        unix_s: what the host's clock says at the start.
+        unix_s: the host's wall clock at startup.
 
     Raises:
-        CallerError: the identity is not for these keys, or the trust list does not let it count.
+        CallerError: the identity is for other keys, or is not valid under the trust list.
     """
 
     def __init__(self, *, keys: GatewayKeys, identity: Identity, trust: TrustList, unix_s: int) -> None:
@@ -100,7 +99,7 @@ class Keyring:
 
     @property
     def mesh(self) -> str:
-        """The label of the mesh."""
+        """The name of the mesh."""
         return self.own.mesh
 
     @property
@@ -110,7 +109,7 @@ class Keyring:
 
     @property
     def identity(self) -> bytes:
-        """Our own identity as it travels."""
+        """Our own mesh identity in its wire encoding."""
         return self._identity
 
     @property
@@ -124,7 +123,7 @@ class Keyring:
         return len(self._peers)
 
     def peer(self, name: GatewayName) -> Peer:
-        """Raises UnknownGatewayError."""
+        """Return the peer with this name. Raises UnknownGatewayError if there is none."""
         try:
             return self._peers[name]
         except KeyError:
@@ -135,7 +134,7 @@ class Keyring:
         return self._by_hint.get(hint)
 
     def identity_of(self, name: GatewayName) -> Identity | None:
-        """Our own, or that of a peer."""
+        """Return the mesh identity of this gateway or of a peer, or None if the name is unknown."""
         if name == self.name:
             return self.own
         peer = self._peers.get(name)
@@ -154,17 +153,17 @@ class Keyring:
     # Credentials
 
     def sign(self, statement: bytes) -> bytes:
-        """Our signature under a statement about membership."""
+        """Sign a statement of the membership protocol."""
         return self._keys.signing.sign(Domain.MEMBERSHIP, statement)
 
     def sign_endpoint(self, endpoint: Endpoint) -> bytes:
-        """Our signature under where we are reached."""
+        """Sign our endpoint, for an introduction."""
         return self._keys.signing.sign(Domain.ENDPOINT, endpoint_statement(self._identity, endpoint))
 
     def admit(self, name: GatewayName, identity: bytes) -> bool:
-        """Takes in the identity of a gateway; see `swim.credentials.Credentials.admit`.
+        """Validate and store a gateway's identity; see `swim.credentials.Credentials.admit`.
 
-        Of two identities with different keys the one issued later counts.
+        Of two identities with different keys, the one issued later wins.
         """
         known = self._peers.get(name)
         if known is not None and known.encoded == identity:
@@ -187,7 +186,7 @@ class Keyring:
         )
 
     def meet(self, encoded: bytes) -> Met | None:
-        """Takes in an identity of whomever it names; None if it is not genuine, or of another mesh."""
+        """Like `admit`, for the name in the identity. Return None if it is forged or of another mesh."""
         known = self._by_encoded.get(encoded)
         if known is not None:
             return Met(known.identity, self.admit(known.name, encoded))
@@ -204,21 +203,21 @@ class Keyring:
     # Changes of trust and time
 
     def follow(self, newer: TrustList) -> bool:
-        """Goes by a newer trust list from now on, if it may; see `TrustList.accepts`."""
+        """Switch to a newer trust list if `TrustList.accepts` it. Return whether it was adopted."""
         if not self._trust.accepts(newer):
             return False
         self._trust = newer
         return True
 
     def renew(self, identity: Identity) -> bool:
-        """Speaks under another identity for our keys from now on, if it was issued later and counts.
+        """Switch to a later, valid identity for our keys. Return whether it was adopted.
 
         Args:
-            identity: genuine.
+            identity: an identity whose signature the caller has verified.
         """
         if not identity.renews(self.own):
             return False
-        # Its date is the authority's, and may be ahead of what we think.
+        # The issue time comes from the authority's clock, which may be ahead of ours.
         if self._trust.refusal(identity, now_s=max(self.calendar.now_s, identity.not_before_s)) is not None:
             return False
         self.calendar.renew(earliest_s=identity.not_before_s, latest_s=identity.not_after_s)
@@ -227,11 +226,11 @@ class Keyring:
         return True
 
     def own_refusal(self) -> Refusal | None:
-        """Why our own identity does not count any more; None if it does."""
+        """Return why our own identity is no longer valid, or None if it is valid."""
         return self._trust.refusal(self.own, now_s=self.calendar.now_s)
 
     def drop_refused(self) -> tuple[tuple[GatewayName, Refusal], ...]:
-        """Removes the peers whose identities do not count any more, and says why."""
+        """Remove the peers whose identities are no longer valid, and return their names and the reasons."""
         now_s = self.calendar.now_s
         judged = [
             (peer.name, self._trust.refusal(peer.identity, now_s=now_s)) for peer in self._peers.values()
@@ -242,14 +241,14 @@ class Keyring:
         return dropped
 
     def take_refused(self) -> tuple[RefusedIdentity, ...]:
-        """Returns, once, the identities refused since; of a flood the first ones."""
+        """Return and clear the refusals since the last call. Only the first _REFUSALS_KEPT_MAX are kept."""
         refused, self._refused = tuple(self._refused), []
         return refused
 
     def _judge(self, shown: Identity, encoded: bytes, known: Peer | None) -> bool:
         refusal = self._trust.refusal(shown, now_s=self.calendar.now_s)
         if refusal is Refusal.EXPIRED and known is not None and known.identity.renews(shown):
-            # It was away, and has not heard of its new one.
+            # The gateway was offline when its identity was renewed, and has not received the new one yet.
             return True
         if refusal is not None:
             return self._refuse(shown.name, refusal.value)

@@ -1,21 +1,21 @@
-"""Protocol levels: what a gateway of an older release can read.
+"""Protocol levels: encoding messages so that a gateway of an older release can read them.
 
-The level belongs to a pair of gateways, and is agreed upon by their handshake (`Sessions.level`). Whoever is
-at level 1 refuses a whole packet for one field or message that it does not know; from level 2 on both are
-skipped. So nothing new is said to a gateway of a lower level. Declarations tell what is new:
+Each pair of gateways agrees on a level in its handshake (`Sessions.level`). A gateway at level 1 rejects a
+whole packet that has an unknown field or message. From level 2 on, both are skipped. Nothing newer than a
+peer's level is therefore sent to it. Types declare what is new:
 
     class Foo(Value, frozen=True, tag=50):
         NEW_AT: ClassVar[int] = 2                    this message does not exist below level 2
 
     class Bar(Value, frozen=True):
-        FIELDS_AT: ClassVar[dict[int, int]] = {1: 3}     of its fields, the first three exist at level 1
+        FIELDS_AT: ClassVar[dict[int, int]] = {1: 3}     only the first three fields exist at level 1
         HINTS: ClassVar[tuple[str, ...]] = ("baz",)      this newer field is omitted there, even if set
 
     class Baz(IntEnum):
         @property
-        def new_at(self) -> int: ...                 the level at which a member of an enum came
+        def new_at(self) -> int: ...                 the level that introduced this enum member
 
-New fields stand at the end, and their defaults mean what was the case before there were any.
+Add new fields at the end, with defaults that mean the behaviour from before the field existed.
 """
 
 from __future__ import annotations
@@ -31,26 +31,26 @@ from gossipsa.errors import CallerError
 from gossipsa.wire.codec import encode
 
 LEVEL = 2
-"""Ours."""
+"""The protocol level of this release."""
 OLDEST_LEVEL = 1
-"""Of the oldest release that can be part of the mesh."""
+"""The protocol level of the oldest release that can join the mesh."""
 
 
 class NotAtLevelError(CallerError):
-    """A value that says more than a gateway of this level can read."""
+    """A value cannot be represented at the peer's protocol level."""
 
 
 def encode_at(value: object, level: int) -> bytes:
-    """Encodes a struct for a gateway of this level, byte for byte as a release of that level does.
+    """Encode a struct for a gateway of this level, byte for byte as a release of that level does.
 
     Raises:
-        NotAtLevelError: something in it is newer, and holds more than its default.
+        NotAtLevelError: it contains a newer message or enum member, or a newer field that is set.
     """
     return encode(value if level >= LEVEL else _reduced(value, level))
 
 
 def fits(value: object, level: int) -> bool:
-    """True if a gateway of this level can be told all that this value says."""
+    """Return True if `encode_at` can encode this value for this level."""
     if level >= LEVEL:
         return True
     try:
@@ -66,7 +66,7 @@ def exists_at(kind: type, level: int) -> bool:
 
 
 def _reduced(value: Any, level: int) -> Any:
-    """What is encoded in place of the value: itself, if nothing that it may hold is newer."""
+    """Return the value without the fields that are newer than `level`. Raises NotAtLevelError."""
     if isinstance(value, msgspec.Struct):
         kind = type(value)
         return _reduced_struct(value, level) if _has_news(kind, level) else value
@@ -92,7 +92,7 @@ def _reduced_struct(value: msgspec.Struct, level: int) -> list[Any]:
 
 
 def _fields_at(kind: type[msgspec.Struct], level: int) -> int:
-    """How many of its fields a gateway of this level knows."""
+    """Return how many of a struct's fields exist at this level."""
     counts: dict[int, int] = kind.__dict__.get("FIELDS_AT", {})
     return min((count for at, count in counts.items() if at >= level), default=len(kind.__struct_fields__))
 
@@ -111,7 +111,7 @@ def _is_news(kind: type[msgspec.Struct] | type[Enum], level: int) -> bool:
 
 @cache
 def kinds_in(wanted: Any) -> frozenset[type[msgspec.Struct] | type[Enum]]:
-    """All structs and enums that values of a type may consist of, itself included."""
+    """Return all struct and enum types that a value of this type can contain, including the type itself."""
     found: set[type[msgspec.Struct] | type[Enum]] = set()
     waiting: list[Any] = [inspect.type_info(wanted)]
     while waiting:

@@ -5,8 +5,8 @@ Both sides know each other's static keys:
     -> e, es, ss
     <- e, ee, se
 
-Names are those of the framework (sections 5 and 7.5). A state is a value: a message that does not open leaves
-the state before it as it was, so that a forged one ends nothing.
+Names follow the specification (sections 5 and 7.5). States are immutable, so a forged message leaves the
+previous state intact and cannot abort a handshake.
 """
 
 from __future__ import annotations
@@ -30,15 +30,16 @@ _NO_KEY = Secret(b"")
 
 
 class NoiseError(PeerError):
-    """A message that was not made with the keys of the one who is to have sent it."""
+    """A Noise message failed authentication or has an invalid public key."""
 
 
 class SymmetricState(msgspec.Struct, frozen=True):
-    """Section 5.2. Each key seals one message of the handshake, so that its nonce is always 0."""
+    """The SymmetricState of section 5.2. Each key encrypts one handshake message, so the nonce is
+    always 0."""
 
     chaining_key: Secret
     transcript: bytes
-    """The hash of all that was said: `h`."""
+    """The handshake hash, `h`."""
     key: Secret = _NO_KEY
 
     def mix_hash(self, data: bytes) -> SymmetricState:
@@ -46,7 +47,7 @@ class SymmetricState(msgspec.Struct, frozen=True):
         return SymmetricState(self.chaining_key, transcript, self.key)
 
     def mix_key(self, private: bytes, public: bytes) -> SymmetricState:
-        """Mixes in what two keys have in common. Raises NoiseError."""
+        """`MixKey` with the Diffie-Hellman result of the two keys. Raises NoiseError."""
         try:
             shared = bindings.crypto_scalarmult(private, public)
         except (CryptoError, RuntimeError):
@@ -65,13 +66,13 @@ class SymmetricState(msgspec.Struct, frozen=True):
         return self.mix_hash(sealed), plain
 
     def split(self) -> tuple[Secret, Secret]:
-        """The keys of what follows the handshake: the initiator's, and the responder's."""
+        """`Split`: return the initiator's and the responder's transport keys."""
         initiator, responder = _hkdf(self.chaining_key, b"")
         return Secret(initiator[:_KEY_BYTES]), Secret(responder[:_KEY_BYTES])
 
 
 def begin(prologue: bytes, *, initiator: bytes, responder: bytes) -> SymmetricState:
-    """What both know before the first message: a prologue, and each other's static public keys."""
+    """Return the initial state, which hashes the prologue and both static public keys."""
     start = PROTOCOL_NAME.ljust(_HASH_BYTES, b"\0")
     return SymmetricState(Secret(start), start).mix_hash(prologue).mix_hash(initiator).mix_hash(responder)
 
@@ -79,7 +80,7 @@ def begin(prologue: bytes, *, initiator: bytes, responder: bytes) -> SymmetricSt
 def write_first(
     state: SymmetricState, payload: bytes, *, own: KeyPair, peer: bytes, ephemeral: KeyPair
 ) -> tuple[SymmetricState, bytes]:
-    """The initiator's message, `e, es, ss`."""
+    """Write the initiator's message, `e, es, ss`. Return the new state and the message."""
     state = state.mix_hash(ephemeral.public).mix_key(ephemeral.private, peer).mix_key(own.private, peer)
     state, sealed = state.seal(payload)
     return state, ephemeral.public + sealed
@@ -88,7 +89,7 @@ def write_first(
 def read_first(
     state: SymmetricState, message: bytes, *, own: KeyPair, peer: bytes
 ) -> tuple[SymmetricState, bytes]:
-    """Returns the payload as well. Raises NoiseError."""
+    """Read the initiator's message. Return the new state and the payload. Raises NoiseError."""
     ephemeral = message[:PUBLIC_KEY_BYTES]
     state = state.mix_hash(ephemeral).mix_key(own.private, ephemeral).mix_key(own.private, peer)
     return state.open(message[PUBLIC_KEY_BYTES:])
@@ -97,7 +98,7 @@ def read_first(
 def write_second(
     state: SymmetricState, payload: bytes, *, peer: bytes, peer_ephemeral: bytes, ephemeral: KeyPair
 ) -> tuple[SymmetricState, bytes]:
-    """The responder's message, `e, ee, se`. Raises NoiseError."""
+    """Write the responder's message, `e, ee, se`. Return the new state and the message. Raises NoiseError."""
     state = state.mix_hash(ephemeral.public).mix_key(ephemeral.private, peer_ephemeral)
     state, sealed = state.mix_key(ephemeral.private, peer).seal(payload)
     return state, ephemeral.public + sealed
@@ -106,7 +107,7 @@ def write_second(
 def read_second(
     state: SymmetricState, message: bytes, *, own: KeyPair, ephemeral: KeyPair
 ) -> tuple[SymmetricState, bytes]:
-    """Returns the payload as well. Raises NoiseError."""
+    """Read the responder's message. Return the new state and the payload. Raises NoiseError."""
     peer_ephemeral = message[:PUBLIC_KEY_BYTES]
     state = state.mix_hash(peer_ephemeral).mix_key(ephemeral.private, peer_ephemeral)
     return state.mix_key(own.private, peer_ephemeral).open(message[PUBLIC_KEY_BYTES:])
@@ -126,12 +127,12 @@ def open_sealed(key: bytes, number: int, sealed: bytes, *, associated: bytes = b
 
 
 def nonce(number: int) -> bytes:
-    """The number of a message as ChaChaPoly takes it (section 12.3)."""
+    """Encode a message number as a ChaChaPoly nonce (section 12.3)."""
     return (number << 32).to_bytes(12, "little")
 
 
 def _hkdf(chaining_key: bytes, material: bytes) -> tuple[bytes, bytes]:
-    """Section 4.3, with two outputs."""
+    """The `HKDF` function of section 4.3, with two outputs."""
     temporary = hmac.digest(chaining_key, material, hashlib.blake2b)
     first = hmac.digest(temporary, b"\x01", hashlib.blake2b)
     return first, hmac.digest(temporary, first + b"\x02", hashlib.blake2b)

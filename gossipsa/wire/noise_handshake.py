@@ -1,8 +1,8 @@
-"""The handshake of protocol level 2 and later: `noise`, with the names of both and their mesh as prologue.
+"""The handshake of protocol level 2 and later: Noise KK, with the mesh and gateway names as the prologue.
 
-The greetings are its payloads, as MessagePack; fields that only a later release knows are skipped. A session
-has the two keys that the handshake ends with, one a direction. The nonce is the counter in the header, with
-the highest bit set on streams: so both channels count by themselves, and lost datagrams do no harm.
+The payloads are greetings in MessagePack. Fields added by a later release are skipped. A session uses the two
+keys from `Split`, one per direction. The nonce is the counter in the packet header, with the highest bit set
+on TCP. The two channels thus count independently, and lost datagrams do no harm.
 """
 
 from __future__ import annotations
@@ -50,7 +50,10 @@ _DECODER: Decoder[SentGreeting] = Decoder(SentGreeting)
 
 
 class NoiseCipher:
-    """A `Cipher` of one direction and channel. What the header says decides which key and nonce are used."""
+    """The `Cipher` of one direction and channel.
+
+    The header is not associated data. It selects the key and the nonce, so changing it fails authentication.
+    """
 
     __slots__ = ("_first", "_key")
 
@@ -63,7 +66,7 @@ class NoiseCipher:
 
     def open(self, counter: int, header: bytes, sealed: bytes) -> bytes:
         if counter >= _STREAM_BIT:
-            # It would be another name of a message that was heard, maybe on the other channel.
+            # Such a counter would alias another nonce, and allow a replay, possibly from the other channel.
             raise SealError("forged")
         try:
             return self._key.decrypt(noise.nonce(self._first | counter), sealed, None)
@@ -72,7 +75,7 @@ class NoiseCipher:
 
 
 class NoiseHello(msgspec.Struct, frozen=True):
-    """A `PendingHello`."""
+    """The `PendingHello` of the Noise handshake."""
 
     session_index: bytes
     ephemeral: KeyPair
@@ -93,7 +96,7 @@ class NoiseHello(msgspec.Struct, frozen=True):
 
 
 class HeardNoiseHello(msgspec.Struct, frozen=True):
-    """A `HeardHello`."""
+    """The `HeardHello` of the Noise handshake."""
 
     peer: Greeting
     peer_ephemeral: bytes
@@ -119,7 +122,7 @@ class HeardNoiseHello(msgspec.Struct, frozen=True):
 def make_hello(
     parties: Parties, greeting: Greeting, *, own_hint: bytes, ephemeral_private: bytes
 ) -> NoiseHello:
-    """See `handshake.Handshake`."""
+    """Start a handshake as the initiator; see `handshake.Handshake`."""
     own, peer = parties.own, parties.peer_public
     ephemeral = KeyPair.from_private(ephemeral_private)
     start = noise.begin(parties.context, initiator=own.public, responder=peer)
@@ -129,7 +132,7 @@ def make_hello(
 
 
 def open_hello(data: bytes, parties: Parties) -> HeardNoiseHello:
-    """See `handshake.Handshake`."""
+    """Authenticate a received hello; see `handshake.Handshake`."""
     _check_length(data)
     own, peer = parties.own, parties.peer_public
     start = noise.begin(parties.context, initiator=peer, responder=own.public)

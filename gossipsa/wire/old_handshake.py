@@ -1,7 +1,7 @@
-"""The handshake of protocol level 1, as the first release made it.
+"""The handshake of protocol level 1, kept for compatibility with the first release.
 
-Its exchanges are those of the Noise pattern KK, its key schedule is not: there is no hash of the transcript,
-and chaining is a keyed BLAKE2b. Sealed with XChaCha20-Poly1305, each direction and channel under its own key.
+It has the Diffie-Hellman exchanges of Noise KK but its own key schedule, which chains keys with keyed BLAKE2b
+and has no transcript hash. Sessions use XChaCha20-Poly1305, with a key per direction and channel.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ _BODY_BYTES = SESSION_INDEX_BYTES + BOOT_ID_BYTES
 HELLO_BYTES = HELLO_HEADER_BYTES + EPHEMERAL_BYTES + _BODY_BYTES + _TAG_BYTES
 WELCOME_BYTES = WELCOME_HEADER_BYTES + EPHEMERAL_BYTES + _BODY_BYTES + _TAG_BYTES
 
-# Each of these keys seals exactly one message, so that a constant nonce is never used twice under one key.
+# A constant nonce is safe, because each handshake key encrypts exactly one message.
 _ZERO_NONCE = bytes(24)
 _NONCE_PREFIX = bytes(16)
-"""The nonce of a session is the counter: XChaCha20 has room for 24 bytes."""
+"""Pads a session's 8-byte counter to the 24-byte nonce of XChaCha20."""
 
 
 class KeyedCipher(msgspec.Struct, frozen=True):
-    """A `Cipher` with a key of its own; the header is authenticated."""
+    """A `Cipher` with its own key. The packet header is the associated data."""
 
     key: Secret
 
@@ -59,7 +59,7 @@ class KeyedCipher(msgspec.Struct, frozen=True):
 
 
 class OldHello(msgspec.Struct, frozen=True):
-    """A `PendingHello`."""
+    """The `PendingHello` of the level 1 handshake."""
 
     session_index: bytes
     ephemeral: KeyPair
@@ -85,7 +85,7 @@ class OldHello(msgspec.Struct, frozen=True):
 
 
 class HeardOldHello(msgspec.Struct, frozen=True):
-    """A `HeardHello`."""
+    """The `HeardHello` of the level 1 handshake."""
 
     peer: Greeting
     peer_ephemeral: bytes
@@ -108,7 +108,7 @@ class HeardOldHello(msgspec.Struct, frozen=True):
 def make_hello(
     parties: Parties, greeting: Greeting, *, own_hint: bytes, ephemeral_private: bytes
 ) -> OldHello:
-    """See `handshake.Handshake`."""
+    """Start a handshake as the initiator; see `handshake.Handshake`."""
     own, peer_public = parties.own, parties.peer_public
     ephemeral = KeyPair.from_private(ephemeral_private)
     header = bytes((WIRE_VERSION, HELLO)) + own_hint + ephemeral.public
@@ -119,7 +119,7 @@ def make_hello(
 
 
 def open_hello(data: bytes, parties: Parties) -> HeardOldHello:
-    """See `handshake.Handshake`."""
+    """Authenticate a received hello; see `handshake.Handshake`."""
     if len(data) != HELLO_BYTES:
         raise HandshakeError(f"a handshake request (hello) must have {HELLO_BYTES} bytes, not {len(data)}")
     own, peer_public = parties.own, parties.peer_public
@@ -133,7 +133,7 @@ def open_hello(data: bytes, parties: Parties) -> HeardOldHello:
 
 
 def _halves(data: bytes, header_bytes: int) -> tuple[bytes, bytes]:
-    """What is in the clear, the ephemeral key last, and what is sealed."""
+    """Split a packet into its cleartext part, which ends with the ephemeral key, and its ciphertext."""
     return data[: header_bytes + EPHEMERAL_BYTES], data[header_bytes + EPHEMERAL_BYTES :]
 
 
@@ -170,7 +170,7 @@ def _start_chain(
 
 
 def _ciphers(chain: bytes, side: bytes) -> dict[Channel, Cipher]:
-    """Of what the initiator (`i`) or the responder (`r`) sends."""
+    """Derive the ciphers for the packets that the initiator (`i`) or the responder (`r`) sends."""
     return {
         Channel.DATAGRAM: KeyedCipher(_mix(chain, side + b" dgram")),
         Channel.STREAM: KeyedCipher(_mix(chain, side + b" stream")),

@@ -1,13 +1,13 @@
-"""Sealed sessions with the other gateways: nothing else of the mesh ever leaves or enters a gateway.
+"""Encrypted sessions with other gateways. They carry all mesh traffic after first contact.
 
-A message is `version, kind, session index (8 B), counter (8 B), sealed bytes`. Datagrams and stream frames
-have counters and replay windows of their own. A session binds one boot of each side.
+A packet is `version, kind, session index (8 B), counter (8 B), ciphertext`. UDP datagrams and TCP frames have
+separate counters and replay windows. A session belongs to one instance on each side.
 
-There are two versions of the handshake, see `handshake`. A gateway is greeted in both at once; a release that
-knows only the first one refuses the other. The better session that comes about is used.
+There are two handshake versions (see `handshake`). Hellos of both are sent at once, and a release that knows
+only the first rejects the second. The session with the higher version is used.
 
-A hello that was not answered goes over the stream too, and handshakes are answered by the channel by which
-they came: a session comes about wherever one of both passes.
+An unanswered hello is retransmitted over TCP too, and a handshake is answered on the channel on which it
+arrived. A session can therefore be established if either UDP or TCP works.
 """
 
 from __future__ import annotations
@@ -49,15 +49,15 @@ __all__ = [
 ]
 
 DATAGRAM_BYTES_MAX = 1400
-"""Longest mesh datagram: fits an Ethernet frame with IPv6 and a tunnel around it."""
+"""Maximum size of a mesh datagram. It fits an Ethernet frame with IPv6 and tunnel headers."""
 FRAME_BYTES_MAX = 1 << 20
-"""Longest frame of a mesh stream."""
+"""Maximum size of a frame on a mesh TCP connection."""
 
 _TAG_BYTES = 16
 OVERHEAD_BYTES = HEADER_BYTES + _TAG_BYTES
 DATAGRAM_PAYLOAD_BYTES_MAX = DATAGRAM_BYTES_MAX - OVERHEAD_BYTES
 STRANGER_REASON = "stranger"
-"""Why a hello is refused whose sender's identity is not known."""
+"""The `SealError` reason for a hello from a gateway whose identity is unknown."""
 FRAME_PAYLOAD_BYTES_MAX = FRAME_BYTES_MAX - OVERHEAD_BYTES
 
 _MS = 1_000_000
@@ -65,7 +65,7 @@ _SESSION_AGE_RENEW_NS = 120_000 * _MS
 _SILENCE_NS = 1_000 * _MS
 _CONFIRMED_SESSIONS_MAX = 64
 _UNCONFIRMED_SESSIONS_MAX = 4
-"""For each version, and for each of the two who may have asked for them."""
+"""The limit applies separately to each handshake version and each initiating side."""
 _QUEUE_MESSAGES_MAX = 64
 _QUEUE_BYTES_MAX = 4 << 20
 
@@ -85,18 +85,20 @@ class Outgoing(msgspec.Struct, frozen=True):
 
 
 class Opened(msgspec.Struct, frozen=True):
-    """A payload that one boot of a gateway sealed for this boot of ours."""
+    """A decrypted payload, with the authenticated gateway instance that sent it."""
 
     sender: Holder
     payload: bytes
 
 
 class Sessions:
-    """Seals and opens; makes, renews and forgets sessions. Pure: what must be sent is returned.
+    """Encrypts and decrypts messages, and creates, renews and expires sessions.
+
+    It does no IO: the methods return the packets to send.
 
     Args:
-        entropy: returns that many fresh random bytes; used for ephemeral keys and session indexes.
-        versions: of the handshake, that are spoken; see `handshake`.
+        entropy: returns the given number of random bytes, for ephemeral keys and session indexes.
+        versions: the supported handshake versions; see `handshake`.
     """
 
     def __init__(
@@ -116,25 +118,25 @@ class Sessions:
         """Messages dropped because too many waited for a handshake, or because the peer cannot read them."""
 
     def boot_of(self, name: GatewayName, *, now_ns: int) -> BootId | None:
-        """The boot of that gateway to which our newest session speaks."""
+        """Return the instance ID of the gateway's current session, or None if there is no session."""
         conversation = self._conversations.get(name)
         session = conversation.newest(now_ns) if conversation else None
         return session.boot if session else None
 
     def level(self, name: GatewayName) -> int:
-        """What a gateway's present boot can read; ours as long as no handshake has told. See `levels`."""
+        """Return a gateway's protocol level, or our own before the first handshake. See `levels`."""
         conversation = self._conversations.get(name)
         return conversation.level if conversation else LEVEL
 
     def seal(
         self, to: GatewayName, payload: Payload, *, channel: Channel, now_ns: int
     ) -> tuple[Outgoing, ...]:
-        """Returns what to send now: the sealed message, or a hello while the message waits.
+        """Encrypt a message and return the packets to send. Without a session, queue it and send hellos.
 
         Raises:
-            UnknownGatewayError: its identity is not known.
+            UnknownGatewayError: the gateway's identity is not known.
             MessageTooLongError: the payload does not fit the channel.
-            NotAtLevelError: the gateway cannot read it.
+            NotAtLevelError: the gateway's protocol level cannot represent the payload.
         """
         conversation = self._conversation(self._keyring.peer(to))
         data = encoded(payload, conversation.level)
@@ -146,14 +148,14 @@ class Sessions:
         session = conversation.newest(now_ns)
         if session is None:
             self._enqueue(conversation, Waiting(channel, payload, len(data)))
-            return self._say_hello(conversation, now_ns)
+            return self._send_hellos(conversation, now_ns)
         out = [Outgoing(to, channel, session.seal(channel, data))]
         silent = (
             now_ns - conversation.heard_ns > _SILENCE_NS and now_ns - conversation.spoke_ns <= _SILENCE_NS
         )
         if silent or now_ns - session.made_ns > _SESSION_AGE_RENEW_NS:
-            # The peer may have restarted and lost the session: a new handshake tells.
-            out.extend(self._say_hello(conversation, now_ns))
+            # Renew an old session. A silent peer may have restarted and lost the session.
+            out.extend(self._send_hellos(conversation, now_ns))
         elif hellos := self._greetings.better_hellos(conversation, session, now_ns):
             out.extend(Outgoing(to, channel, hello) for hello in hellos)
         conversation.spoke_ns = now_ns
@@ -162,16 +164,17 @@ class Sessions:
     def open(
         self, data: bytes, *, now_ns: int, channel: Channel = Channel.DATAGRAM
     ) -> tuple[Opened | None, tuple[Outgoing, ...]]:
-        """Opens bytes from the network.
+        """Process a packet from the network.
 
         Args:
-            channel: by which they came; handshakes are answered by the same.
+            channel: the channel on which it arrived. Handshakes are answered on the same one.
 
         Returns:
-            The payload, if there was one, and what to send in consequence.
+            The decrypted payload, if there is one, and the packets to send in response.
 
         Raises:
-            SealError: malformed, from a stranger, forged, replayed, or sealed under an old session.
+            SealError: the packet is malformed, forged, replayed, from an unknown gateway, or for an
+                unknown or expired session.
         """
         if len(data) < 2:
             raise SealError("truncated")
@@ -182,7 +185,7 @@ class Sessions:
         if sealed_channel is not None:
             if len(data) > (DATAGRAM_BYTES_MAX if sealed_channel is Channel.DATAGRAM else FRAME_BYTES_MAX):
                 raise SealError("oversized")
-            return self._hear_sealed(sealed_channel, data, now_ns)
+            return self._handle_sealed(sealed_channel, data, now_ns)
         if kind == HELLO:
             return None, self._hear_hello(channel, data, now_ns)
         if kind == WELCOME:
@@ -190,12 +193,11 @@ class Sessions:
         raise SealError("unknown kind")
 
     def greeted(self, ephemeral: bytes) -> GatewayName | None:
-        """The gateway to which a hello of ours with this ephemeral key is under way."""
+        """Return the gateway to which we have a pending hello with this ephemeral key, or None."""
         return self._greetings.greeted(ephemeral)
 
     def greet_again(self, name: GatewayName, *, channel: Channel, now_ns: int) -> tuple[Outgoing, ...]:
-        """The hellos that are under way to a gateway, at once and by this channel: now it can understand
-        them."""
+        """Retransmit the pending hellos at once on this channel, now that the gateway knows our identity."""
         conversation = self._conversations.get(name)
         if conversation is None or not conversation.pending:
             return ()
@@ -203,7 +205,7 @@ class Sessions:
         return tuple(Outgoing(name, channel, hello) for hello in self._greetings.hellos(conversation, now_ns))
 
     def forget(self, name: GatewayName) -> None:
-        """Drops all sessions with a gateway, and what waits for one."""
+        """Drop all sessions with a gateway, its pending hellos and its queued messages."""
         conversation = self._conversations.pop(name, None)
         if conversation is None:
             return
@@ -212,7 +214,7 @@ class Sessions:
         self._greetings.end(conversation)
 
     def forget_boot(self, name: GatewayName, boot: BootId) -> None:
-        """One of two hosts with one identity gave its name up: what is sealed is for the other one again."""
+        """Drop the sessions with an instance that gave up its name, and resume those with the other host."""
         conversation = self._conversations.get(name)
         if conversation is None:
             return
@@ -224,13 +226,13 @@ class Sessions:
         conversation.sessions_changed()
 
     def supersede_boot(self, name: GatewayName, boot: BootId) -> None:
-        """A gateway restarted: what is said to it from now on is sealed for a later boot than this one."""
+        """Stop sending to this instance of a gateway, because the gateway has restarted."""
         conversation = self._conversations.get(name)
         if conversation is not None:
             conversation.supersede(boot)
 
     def _conversation(self, peer: Peer) -> Conversation:
-        """The conversation with a peer; a new one if it has new keys."""
+        """Return the conversation with a peer, starting a new one if the peer's keys have changed."""
         known = self._conversations.get(peer.name)
         if known is not None and known.public_key != peer.identity.exchange_key:
             self.forget(peer.name)
@@ -247,7 +249,7 @@ class Sessions:
             self.queue_drops += 1
 
     def _flush(self, conversation: Conversation, session: Session) -> tuple[Outgoing, ...]:
-        """Seals what waited for a session."""
+        """Encrypt the messages that were queued for a session."""
         out = []
         for waiting in conversation.queue:
             try:
@@ -260,9 +262,9 @@ class Sessions:
         conversation.queue_bytes = 0
         return tuple(out)
 
-    def _say_hello(self, conversation: Conversation, now_ns: int) -> tuple[Outgoing, ...]:
+    def _send_hellos(self, conversation: Conversation, now_ns: int) -> tuple[Outgoing, ...]:
         hellos = self._greetings.hellos(conversation, now_ns)
-        # Unanswered datagrams may be filtered, and the stream be open.
+        # Retransmit over TCP too, in case UDP is filtered.
         channels = (Channel.DATAGRAM,) if conversation.hello_tries == 1 else tuple(Channel)
         return tuple(Outgoing(conversation.name, channel, hello) for channel in channels for hello in hellos)
 
@@ -277,7 +279,7 @@ class Sessions:
             if session is None:
                 return ()
             self._add(conversation, session, now_ns)
-        # Once the session is confirmed, this is a copy that took longer: its sender has the welcome.
+        # If the session is confirmed, this is a delayed duplicate: the initiator already has the welcome.
         return () if session.confirmed else (Outgoing(peer.name, channel, session.welcome),)
 
     def _hear_welcome(self, channel: Channel, data: bytes, now_ns: int) -> tuple[Outgoing, ...]:
@@ -286,19 +288,19 @@ class Sessions:
         self._add(conversation, session, now_ns)
         conversation.supersede_other_boots(session)
         conversation.meet(session)
-        # The responder may not speak on the session before it is confirmed.
+        # Send at once, because the responder cannot use the session until it receives a packet on it.
         return self._confirm(conversation, session, channel)
 
     def _confirm(
         self, conversation: Conversation, session: Session, channel: Channel
     ) -> tuple[Outgoing, ...]:
-        """What waited for the session, with an empty message if nothing of it goes by this channel."""
+        """Flush the queue, adding an empty message if needed to confirm the session on this channel."""
         out = self._flush(conversation, session)
         if any(message.channel is channel for message in out):
             return out
         return (*out, Outgoing(conversation.name, channel, session.seal(channel, b"")))
 
-    def _hear_sealed(
+    def _handle_sealed(
         self, channel: Channel, data: bytes, now_ns: int
     ) -> tuple[Opened | None, tuple[Outgoing, ...]]:
         if len(data) < OVERHEAD_BYTES:
@@ -309,7 +311,7 @@ class Sessions:
         conversation, session = known
         identity = self._keyring.identity_of(conversation.name)
         if identity is None or identity.exchange_key != conversation.public_key:
-            # Its gateway has other keys now: whoever holds the old ones is not heard any more.
+            # The gateway has new keys, so reject traffic from whichever host still has the old ones.
             self.forget(conversation.name)
             raise SealError("superseded keys")
         if now_ns - session.made_ns > SESSION_AGE_MAX_NS:
@@ -332,8 +334,12 @@ class Sessions:
         return Opened(Holder(conversation.name, session.boot), payload), out
 
     def _add(self, conversation: Conversation, session: Session, now_ns: int) -> None:
-        """Sessions in use go by age only: the peer may be sending on any of them. Of those that nobody has
-        confirmed yet, the ones that were asked for last stay: the others may be replayed hellos."""
+        """Add a session, and drop expired and surplus ones.
+
+        Confirmed sessions are kept until they expire, up to a generous limit, because the peer may send on
+        any of them. Of the unconfirmed ones, those with the highest handshake numbers are kept, because the
+        others may come from replayed hellos.
+        """
         for old in tuple(conversation.sessions):
             if now_ns - old.made_ns > SESSION_AGE_MAX_NS:
                 self._drop(conversation, old)

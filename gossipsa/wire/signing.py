@@ -1,4 +1,4 @@
-"""Ed25519 signatures (RFC 8032), each over one kind of statement: no signature serves for another kind."""
+"""Ed25519 signatures (RFC 8032) with domain separation, so each is valid for only one kind of statement."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from gossipsa.errors import CallerError
 from gossipsa.identifiers import Secret
 
 SIGNING_KEY_BYTES = 32
-"""A public key, and the seed of a private one."""
+"""The size of a public key, and of a private key's seed."""
 SIGNATURE_BYTES = 64
 
 
 class Domain(Enum):
-    """What is signed; put in front of the signed bytes. None is the beginning of another."""
+    """The kind of a statement. The value is prepended to the signed bytes, and none is a prefix of
+    another."""
 
     IDENTITY = b"gossipsa identity 1\0"
     IDENTITY_REQUEST = b"gossipsa identity request 1\0"
@@ -32,19 +33,19 @@ class SigningKey(msgspec.Struct, frozen=True):
     """An Ed25519 key pair."""
 
     secret: Secret
-    """libsodium's form: seed and public key."""
+    """The private key in libsodium's format: the seed followed by the public key."""
     public: bytes
 
     @classmethod
     def from_seed(cls, seed: bytes) -> SigningKey:
-        """Raises CallerError if the seed is not 32 bytes."""
+        """Derive the key pair. Raises CallerError if the seed is not 32 bytes long."""
         if len(seed) != SIGNING_KEY_BYTES:
             raise CallerError(f"an Ed25519 seed must have {SIGNING_KEY_BYTES} bytes, not {len(seed)}")
         public, secret = bindings.crypto_sign_seed_keypair(seed)
         return cls(Secret(secret), public)
 
     def sign(self, domain: Domain, statement: bytes) -> bytes:
-        """The signature alone, SIGNATURE_BYTES long."""
+        """Return the detached signature, SIGNATURE_BYTES long."""
         return bindings.crypto_sign(domain.value + statement, self.secret)[:SIGNATURE_BYTES]
 
 

@@ -69,7 +69,7 @@ def to_text(kind: TextKind, data: bytes) -> str:
 
 def kind_of(text: str) -> TextKind | None:
     """The kind that a text's prefix names, or None."""
-    text = _one_kind_of_lines(text)
+    text = _normalise_lines(text)
     return next((kind for kind, prefix in _BEGINNINGS.items() if prefix.match(text)), None)
 
 
@@ -79,7 +79,7 @@ def from_text(kind: TextKind, text: str) -> bytes:
     Raises:
         TextFormError: another kind, a later format, or damage. Names the line, never the content.
     """
-    text = _one_kind_of_lines(text)
+    text = _normalise_lines(text)
     refuse_later_format(text)
     begins = _BEGINNINGS[kind].match(text)
     if begins is None:
@@ -94,7 +94,7 @@ def from_text(kind: TextKind, text: str) -> bytes:
 
 def split_texts(kind: TextKind, text: str) -> list[str]:
     """Splits concatenated texts of one kind. Anything before the first prefix stays in the first part."""
-    text = _one_kind_of_lines(text)
+    text = _normalise_lines(text)
     starts = [match.start() for match in _BEGINNINGS[kind].finditer(text)][1:]
     return [text[start:end] for start, end in zip([0, *starts], [*starts, None], strict=True)]
 
@@ -105,7 +105,7 @@ def from_bare_text(text: str) -> bytes:
     Raises:
         TextFormError: as `from_text`.
     """
-    text = _one_kind_of_lines(text)
+    text = _normalise_lines(text)
     refuse_later_format(text)
     begins = _BEGINNINGS[TextKind.GATEWAY_KEY].match(text)
     if begins:
@@ -134,7 +134,7 @@ def saved_text(data: bytes) -> str:
     return data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
 
 
-def _one_kind_of_lines(text: str) -> str:
+def _normalise_lines(text: str) -> str:
     return "\n".join(text.translate(_INVISIBLE).splitlines())
 
 

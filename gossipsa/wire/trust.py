@@ -1,8 +1,8 @@
-"""Whom a mesh trusts: its authorities, and the identities that they took back. One signed list, by gossip.
+"""The trust list: the signed list of a mesh's authorities and revoked identities, which spreads by gossip.
 
-A gateway takes a list in place of its own if it is newer, of the same mesh, and signed by an authority that
-the gateway trusts, or by one that such an authority named its successor. Successions stay in the list, so
-that a gateway that slept while one authority gave way to another still follows, although the old key is gone.
+A gateway adopts a list that is newer than its own, is for the same mesh, and is signed by an authority that
+it trusts or by such an authority's successor. Successions stay in the list, so a gateway that was offline
+during a key rotation can still verify the new authority after the old key is gone.
 """
 
 from __future__ import annotations
@@ -30,25 +30,27 @@ from gossipsa.wire.signing import SIGNATURE_BYTES, Domain, SigningKey, is_signed
 AUTHORITIES_MAX = 8
 SUCCESSIONS_MAX = 16
 REVOKED_MAX = 1_024
-"""Serials, and names, each."""
+"""Maximum number of revoked serials, and separately of revoked names."""
 TRUST_LIST_BYTES_MAX = 128 << 10
 VERSION_MAX = 1 << 62
 CLOCK_TOLERANCE_S = 300
-"""How far a gateway's clock may lag behind the authority's before a fresh identity is not valid yet."""
+"""How far a gateway's clock may lag behind the authority's before it rejects a new identity."""
 
 
 def serial_of_level(level: int) -> bytes:
-    """Revoked, it takes back a protocol level in place of an identity. Releases that know no better keep it
-    as the serial of nobody."""
+    """Return the reserved serial whose revocation disables a protocol level.
+
+    Older releases store it as an ordinary serial that matches no identity.
+    """
     return b"level" + level.to_bytes(3, "big")
 
 
 class TrustError(PeerError):
-    """Bytes that are no trust list, or one that is not signed by an authority of its own."""
+    """A trust list is malformed, or is not signed by one of its own authorities."""
 
 
 class Refusal(Enum):
-    """Why an identity does not count. Fixed words, fit for a metric."""
+    """Why a mesh identity is not valid. The values are fixed strings, usable as metric labels."""
 
     OTHER_MESH = "other mesh"
     UNKNOWN_AUTHORITY = "unknown authority"
@@ -58,7 +60,7 @@ class Refusal(Enum):
 
     @property
     def remedy(self) -> str:
-        """What the operator of a gateway does whose own identity is refused so."""
+        """Advice for the operator of a gateway whose own identity is refused for this reason."""
         return _REMEDIES[self]
 
 
@@ -117,7 +119,7 @@ class TrustList(Value, frozen=True):
                 raise ValueError("the trust list has a duplicate entry")
 
     def refusal(self, identity: Identity, *, now_s: int) -> Refusal | None:
-        """Why an identity with a genuine signature does not count; None if it does."""
+        """Return why a correctly signed identity is not valid, or None if it is valid."""
         if identity.mesh != self.mesh:
             return Refusal.OTHER_MESH
         if identity.authority not in self.authorities:
@@ -131,33 +133,33 @@ class TrustList(Value, frozen=True):
         return None
 
     def is_revoked(self, identity: Identity) -> bool:
-        """True if the identity was taken back, by its serial or with all of its name."""
+        """Return True if the identity is revoked, by serial or by name."""
         return self.takes_back(identity.name, identity.serial, identity.not_before_s)
 
     def takes_back(self, name: str, serial: bytes, issued_s: int) -> bool:
-        """As `is_revoked`, of an identity of which no more than this is known."""
+        """Like `is_revoked`, given only an identity's name, serial and issue time."""
         return serial in self.revoked_serials or any(
             name == entry.name and issued_s <= entry.until_s for entry in self.revoked_names
         )
 
     def has_ended(self, level: int) -> bool:
-        """True if the operator has ended the upgrade from releases of this protocol level."""
+        """Return True if the operator has disabled this protocol level with `authority end-upgrade`."""
         return serial_of_level(level) in self.revoked_serials
 
     def accepts(self, newer: TrustList) -> bool:
-        """True if whoever goes by this list should go by that one from now on."""
+        """Return True if a gateway that uses this list should replace it with `newer`."""
         return (
             newer.mesh == self.mesh and newer.version > self.version and newer.signer in self._followed(newer)
         )
 
     def has_known(self, authority: bytes) -> bool:
-        """True for authorities of now, and for those that gave way to them."""
+        """Return True for a current authority, or a former one that named a successor."""
         return authority in self.authorities or any(
             succession.predecessor == authority for succession in self.successions
         )
 
     def _followed(self, newer: TrustList) -> set[bytes]:
-        """Our authorities, and those that follow from them by the successions in a newer list."""
+        """Return our authorities and those reached from them through the valid successions in `newer`."""
         followed = set(self.authorities)
         for succession in newer.successions:
             if succession.predecessor in followed and _is_genuine(succession, self.mesh):
@@ -169,10 +171,10 @@ _DECODER: Decoder[TrustList] = Decoder(TrustList)
 
 
 def decode_trust_list(data: bytes) -> TrustList:
-    """Reads a list, and checks that an authority in it signed it.
+    """Decode a trust list, and verify that one of its own authorities signed it.
 
     Raises:
-        TrustError: malformed, too long, or not signed so.
+        TrustError: it is malformed, too long, or not signed by one of its authorities.
     """
     if len(data) > TRUST_LIST_BYTES_MAX:
         raise TrustError(f"a trust list must have at most {TRUST_LIST_BYTES_MAX} bytes, not {len(data)}")
@@ -190,10 +192,10 @@ def decode_trust_list(data: bytes) -> TrustList:
 
 
 def sign_trust_list(unsigned: TrustList, authority: SigningKey) -> TrustList:
-    """The same list with signer and signature filled in.
+    """Return a copy of the list with `signer` and `signature` filled in.
 
     Raises:
-        TrustError: the authority does not stand in it, or it gets longer than TRUST_LIST_BYTES_MAX.
+        TrustError: the authority is not in the list, or the result would exceed TRUST_LIST_BYTES_MAX.
     """
     if authority.public not in unsigned.authorities:
         raise TrustError("only an authority that is in the trust list can sign it")
@@ -205,7 +207,7 @@ def sign_trust_list(unsigned: TrustList, authority: SigningKey) -> TrustList:
 
 
 def sign_succession(mesh: str, predecessor: SigningKey, successor: bytes) -> Succession:
-    """The predecessor names its successor."""
+    """Create the signed statement in which an authority endorses its successor."""
     return Succession(
         predecessor=predecessor.public,
         successor=successor,
