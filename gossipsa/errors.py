@@ -1,4 +1,4 @@
-"""The bases of every error that gossipsa raises: who is at fault decides what a caller may do about it."""
+"""The base classes of gossipsa's errors. They tell a caller which party is at fault, and so how to react."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ class GossipsaError(Exception):
 
 
 class CallerError(GossipsaError):
-    """Our own caller asked for something impossible. No state changed."""
+    """A function was called with invalid arguments or in an invalid state. No state changed."""
 
 
 class ConfigurationError(CallerError):
@@ -16,11 +16,11 @@ class ConfigurationError(CallerError):
 
 
 class AddressAbsentError(GossipsaError):
-    """The host does not have an address that the configuration names. It may get it: to start again helps."""
+    """The host lacks an address that the configuration names. It may appear later, so a restart can help."""
 
 
 class PeerError(GossipsaError):
-    """The other side (gateway, client, IKE daemon) sent something that cannot be used. No state changed."""
+    """A peer (gateway, client or IKE daemon) sent invalid data. No state changed."""
 
 
 class KernelError(GossipsaError):
@@ -36,12 +36,12 @@ class KernelError(GossipsaError):
 
 
 class IkeDaemonError(GossipsaError):
-    """The IKE daemon beside us refused a request, or is not there."""
+    """The local IKE daemon refused a request, or is not running."""
 
 
 class IkeDaemonUnavailableError(IkeDaemonError):
-    """The IKE daemon cannot be asked now. That says nothing about what it would answer."""
+    """The IKE daemon is unreachable for now. This does not mean that it refused the request."""
 
 
 class ClientNotHeldError(IkeDaemonError):
-    """The IKE daemon does not have the client. What the kernel has of it was left by a daemon that died."""
+    """The IKE daemon does not have the client. Any SAs in the kernel were left by a daemon that crashed."""

@@ -1,4 +1,5 @@
-"""Names and numbers that identify gateways, their boots, clients and ownership."""
+"""Basic types shared by all packages: identifiers of gateways, instances and clients, epochs and
+endpoints."""
 
 from __future__ import annotations
 
@@ -16,15 +17,15 @@ EPOCH_COUNTER_MAX = 1 << 62
 """Far above what takeovers reach, and still a MessagePack integer."""
 
 GatewayName = NewType("GatewayName", str)
-"""The operator's name of a gateway, unique in the mesh, 1 to 64 characters."""
+"""A gateway's name, chosen by the operator: unique in the mesh, 1 to 64 characters."""
 
 BootId = NewType("BootId", bytes)
-"""16 random bytes drawn at every start of the daemon."""
+"""An instance ID: 16 random bytes, chosen at every start of the daemon."""
 
 ClientId = NewType("ClientId", bytes)
-"""16 bytes that stay with a client through rekeys and moves."""
+"""A client's ID: 16 bytes that stay the same across rekeys and failovers."""
 
-# As they travel. Bounds hold for what is decoded: whatever does not keep them never gets into the core.
+# Types for message fields. The decoder enforces the bounds, so invalid values never reach the core.
 SentName = Annotated[GatewayName, Meta(min_length=1, max_length=64)]
 SentBoot = Annotated[BootId, Meta(min_length=BOOT_ID_BYTES, max_length=BOOT_ID_BYTES)]
 SentClient = Annotated[ClientId, Meta(min_length=CLIENT_ID_BYTES, max_length=CLIENT_ID_BYTES)]
@@ -32,12 +33,12 @@ SentClient = Annotated[ClientId, Meta(min_length=CLIENT_ID_BYTES, max_length=CLI
 U16 = Annotated[int, Meta(ge=0, lt=1 << 16)]
 U32 = Annotated[int, Meta(ge=0, lt=1 << 32)]
 U64 = Annotated[int, Meta(ge=0)]
-"""MessagePack has no greater integers."""
+"""Needs no upper bound, because MessagePack has no larger integers."""
 
 if TYPE_CHECKING:
     IpAddress = IPv4Address | IPv6Address
 else:
-    # One class at run time, so that the codec can ask for it: the nearest one that both are derived from.
+    # The codec needs a single class at run time, so use the nearest common base class.
     IpAddress = next(base for base in IPv4Address.__mro__ if issubclass(IPv6Address, base))
 
 
@@ -45,7 +46,7 @@ IpNetwork = IPv4Network | IPv6Network
 
 
 class Secret(bytes):
-    """Key material. Prints as its length only, whatever it is nested in."""
+    """Key material. Its str and repr show only the length, so it cannot leak through a containing value."""
 
     __slots__ = ()
 
@@ -83,7 +84,8 @@ class Epoch(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
 
     @classmethod
     def above(cls, counter: int, boot: BootId) -> Epoch:
-        """The next epoch of `boot`. Stays one that can travel, wherever somebody drove the counter."""
+        """Return an epoch of `boot` above `counter`, capped at EPOCH_COUNTER_MAX so that peers can
+        decode it."""
         return cls(min(counter + 1, EPOCH_COUNTER_MAX), boot)
 
     def __str__(self) -> str:

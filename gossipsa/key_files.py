@@ -55,15 +55,15 @@ logger = logging.getLogger(__name__)
 def take_text(
     kind: TextKind, text: str, decode: Callable[[bytes], Decoded], *, whence: object, remedy: str = ""
 ) -> Decoded:
-    """Decodes a text that an operator pasted or saved.
+    """Decode a text that an operator pasted or saved.
 
     Args:
-        decode: raises PeerError for what it cannot use.
-        whence: the file or the option, for the message.
+        decode: parses the bytes, and raises PeerError if they are invalid.
+        whence: the file or option that supplied the text, for the error message.
         remedy: replaces the usual advice for this kind of text.
 
     Raises:
-        ConfigurationError: names cause and remedy.
+        ConfigurationError: the text is invalid. The message gives the cause and the remedy.
     """
     try:
         return decode(from_text(kind, text))
@@ -130,7 +130,7 @@ def write_private_file(file: Path, text: str) -> None:
             opened.write(text + "\n")
             opened.flush()
             os.fsync(opened.fileno())
-        _keep_name(file)
+        _sync_directory(file)
     except OSError as error:
         # A partial key is useless, and would block the next attempt.
         file.unlink(missing_ok=True)
@@ -146,7 +146,7 @@ def replace_file(file: Path, data: bytes) -> None:
             opened.flush()
             os.fsync(opened.fileno())
         beside.replace(file)
-        _keep_name(file)
+        _sync_directory(file)
     except OSError:
         beside.unlink(missing_ok=True)
         raise
@@ -188,10 +188,10 @@ def append_to_file(file: Path, text: str) -> None:
 def remove_file(file: Path) -> None:
     """Delete a file durably, if it exists. Raises OSError."""
     file.unlink(missing_ok=True)
-    _keep_name(file)
+    _sync_directory(file)
 
 
-def _keep_name(file: Path) -> None:
+def _sync_directory(file: Path) -> None:
     """Sync the file's directory, so that a creation, rename or deletion survives a power cut."""
     descriptor = os.open(file.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

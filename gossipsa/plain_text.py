@@ -6,9 +6,9 @@ from typing import Any
 
 
 def plain(text: str) -> str:
-    """The text with everything escaped that would not be seen as it is: control characters, for example.
+    """Escape unprintable characters, such as control characters.
 
-    A backslash stays one, so that names are found by what an operator typed.
+    Backslashes are left as they are, so that a search for a name as the operator typed it still matches.
     """
     if text.isprintable():
         return text

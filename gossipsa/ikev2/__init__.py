@@ -1,5 +1,8 @@
-"""As much of IKEv2 as it takes to speak for a gateway that died: messages, keys, and the sign-of-life probe.
+"""The subset of IKEv2 that a standby needs to continue an IKE_SA: messages, keys and the liveness probe.
 
-No IO, no clock and no randomness: IVs, nonces and SPIs are arguments. Parsing is strict, and refuses with
-subclasses of `errors.IkeMessageError` only.
+Start with `message`, which builds on `header`, `payloads`, `notify` and `registry`. `keymat`, `prf` and
+`sa_keys` derive keys. The other modules each serve one purpose, such as `liveness` and `nat_detection`.
+
+The package uses no IO, clock or randomness: IVs, nonces and SPIs are arguments. Parsing is strict, and raises
+only `errors.IkeMessageError` and its subclasses.
 """

@@ -1,4 +1,4 @@
-"""Whether a message is the other side's, and of now."""
+"""Checks that an IKE message comes from the peer of an IKE_SA, and is not an old replay."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from gossipsa.ipsec.security_association import IkeSa
 
 
 def is_recent_request(header: Header, data: bytes, ike_sa: IkeSa) -> bool:
-    """True if the client asks something now: no forgery, and nothing that was answered long ago."""
+    """Return True for an authentic request from the client that is new, or repeats its latest request."""
     return (
         not header.is_response
-        # Late, or replayed (RFC 7296 section 2.3: a window of one request). Only the answer to the last one
-        # that its gateway had may have been lost.
+        # The window size is one (RFC 7296 section 2.3), so only the last request that the owner received can
+        # still need a response. Anything older is delayed or replayed.
         and header.message_id >= ike_sa.message_id_responder - 1
         and is_authentic(data, ike_sa)
     )
 
 
 def is_authentic(data: bytes, ike_sa: IkeSa) -> bool:
-    """True if the other side sealed the message."""
+    """Return True if the message authenticates under the IKE_SA's keys and was sent by the peer."""
     try:
         return open_message(data, ike_keys_of(ike_sa)).is_initiator != ike_sa.we_initiated
     except IkeMessageError:

@@ -1,4 +1,4 @@
-"""What can be wrong with an IKE message."""
+"""Errors in decoding and encoding IKE messages."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from gossipsa.errors import CallerError, PeerError
 
 
 class IkeMessageError(PeerError):
-    """A datagram that is no valid IKEv2 message. It must be dropped; nothing changed."""
+    """A datagram is not a valid IKEv2 message and must be dropped. No state changed."""
 
 
 class IkeAuthenticationError(IkeMessageError):
-    """The message was not protected with these keys, or was damaged on the way."""
+    """The integrity check failed: the message was protected with other keys, or was modified."""
 
 
 class IkeFragmentError(IkeMessageError):

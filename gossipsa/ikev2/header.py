@@ -14,7 +14,7 @@ MESSAGE_BYTES_MAX = 65507
 """Largest IKE message: the payload of the largest IPv4 UDP datagram."""
 
 NON_ESP_MARKER = b"\0\0\0\0"
-"""Stands before every IKE message on UDP port 4500, and is no part of it (RFC 3948 section 2.2)."""
+"""Precedes every IKE message on UDP port 4500, but is not part of it (RFC 3948 section 2.2)."""
 
 _LAYOUT = struct.Struct("!8s8sBBBBII")
 _VERSION_2_0 = 0x20
@@ -23,7 +23,7 @@ _FLAG_RESPONSE = 0x20
 
 
 class Header(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything in an IKE header but version, which is 2, and the flags that RFC 7296 says to ignore."""
+    """The fields of an IKE header, except the version (always 2) and the flags that RFC 7296 ignores."""
 
     spi_i: bytes
     """SPI of the original initiator of the IKE_SA, 8 bytes."""
@@ -34,7 +34,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     exchange: int
     """Exchange type."""
     is_initiator: bool
-    """True if the sender is the original initiator of the IKE_SA, whoever starts this exchange."""
+    """The Initiator flag: the sender is the original initiator of the IKE_SA, not necessarily of this
+    exchange."""
     is_response: bool
     """True if the message answers the request with the same message ID."""
     message_id: int
@@ -44,10 +45,10 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def encode_header(header: Header) -> bytes:
-    """Return the 28 bytes.
+    """Encode the 28-byte header.
 
     Raises:
-        IkeFieldError: a field does not fit.
+        IkeFieldError: a field is out of range.
     """
     if len(header.spi_i) != IKE_SPI_BYTES or len(header.spi_r) != IKE_SPI_BYTES:
         raise IkeFieldError("an IKE SPI must have 8 bytes")

@@ -1,4 +1,4 @@
-"""IKE identities as people write them: `notebook@example.org`, `C=DE, O=Example, CN=notebook`."""
+"""Formats IKE identities as text, such as `notebook@example.org` or `C=DE, O=Example, CN=notebook`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from gossipsa.ipsec.security_association import Identity
 
 _ID_IPV4, _ID_FQDN, _ID_RFC822, _ID_IPV6, _ID_DN = 1, 2, 3, 5, 9
-"""RFC 7296 section 3.5."""
+"""ID types, from RFC 7296 section 3.5."""
 _SEQUENCE, _BMP_STRING = 0x30, 0x1E
 _ATTRIBUTES = {
     "550403": "CN",
@@ -25,11 +25,11 @@ _ATTRIBUTES = {
     "0992268993f22c640101": "UID",
     "0992268993f22c640119": "DC",
 }
-"""By object identifier (RFC 4519 and 2985), as strongSwan names them."""
+"""strongSwan's names for the attributes of RFC 4519 and RFC 2985, by DER-encoded OID in hexadecimal."""
 
 
 def identity_text(identity: Identity | None) -> str:
-    """Whatever else it may be, it is shown in hexadecimal; nothing for None."""
+    """Format an identity. Unknown types and malformed data appear in hexadecimal, and None as empty."""
     if identity is None:
         return ""
     data = identity.data
@@ -46,7 +46,7 @@ def identity_text(identity: Identity | None) -> str:
 
 
 def _distinguished_name(data: bytes) -> Iterator[str]:
-    """RFC 5280 section 4.1.2.4. Raises ValueError."""
+    """Yield each attribute of a DER name (RFC 5280 section 4.1.2.4) as `CN=value`. Raises ValueError."""
     for kind, names in _values(data):
         if kind != _SEQUENCE:
             raise ValueError("no sequence of names")
@@ -58,7 +58,7 @@ def _distinguished_name(data: bytes) -> Iterator[str]:
 
 
 def _values(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Tag and content of each DER value. Raises ValueError."""
+    """Yield the tag and content of each DER value. Raises ValueError."""
     start = 0
     while start < len(data):
         if len(data) - start < 2:

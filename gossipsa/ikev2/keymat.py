@@ -1,7 +1,7 @@
-"""Keys of an IKE_SA and of its CHILD_SAs, from nonces and shared secrets.
+"""Derivation of the keys of an IKE_SA and its CHILD_SAs from nonces and shared secrets.
 
-Source: RFC 7296 sections 2.14, 2.17 and 2.18. The secrets of additional key exchanges (RFC 9370) enter as
-one string, concatenated in their order.
+See RFC 7296 sections 2.14, 2.17 and 2.18. The secrets of additional key exchanges (RFC 9370) are passed as
+one byte string, concatenated in order.
 """
 
 from __future__ import annotations
@@ -17,31 +17,31 @@ from gossipsa.ipsec.esp import EspKeys
 
 
 class KeymatInputError(CallerError):
-    """Ingredients that cannot make keys: an SPI of a wrong length, an old PRF without its SK_d."""
+    """The inputs are invalid, such as an SPI of the wrong length or an old PRF without its SK_d."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IkeKeys:
-    """Transforms and keys of an IKE_SA. SK_pi and SK_pr, which only IKE_AUTH needs, are never made."""
+    """Transforms and keys of an IKE_SA. SK_pi and SK_pr are not derived, since only IKE_AUTH needs them."""
 
     prf: int
     """IANA number of the PRF."""
     encryption: int
     """IANA number of the encryption transform."""
     encryption_key_bits: int | None
-    """Length of the cipher key without its salt; None or 0 where the cipher has only one."""
+    """Length of the cipher key without its salt; None or 0 if the cipher has a fixed key length."""
     integrity: int | None
     """IANA number of the integrity transform; None with an AEAD cipher."""
     sk_d: Secret = field(repr=False)
-    """Makes the keys of CHILD_SAs and of the IKE_SA that replaces this one."""
+    """The key from which the keys of CHILD_SAs and of the rekeyed IKE_SA are derived."""
     sk_ai: Secret = field(repr=False)
-    """HMAC key of what the original initiator sends; empty with an AEAD cipher."""
+    """HMAC key for messages from the original initiator; empty with an AEAD cipher."""
     sk_ar: Secret = field(repr=False)
-    """HMAC key of what the original responder sends."""
+    """HMAC key for messages from the original responder."""
     sk_ei: Secret = field(repr=False)
-    """Cipher key of what the original initiator sends, salt at its end."""
+    """Cipher key for messages from the original initiator, followed by the salt."""
     sk_er: Secret = field(repr=False)
-    """Cipher key of what the original responder sends."""
+    """Cipher key for messages from the original responder."""
 
     @property
     def suite(self) -> CipherSuite:
@@ -53,13 +53,13 @@ class IkeKeys:
         )
 
     def sender_keys(self, *, is_initiator: bool) -> tuple[Secret, Secret]:
-        """Return the cipher and HMAC keys of what the original initiator, or responder, sends."""
+        """Return the cipher key and the HMAC key for messages from the original initiator or responder."""
         return (self.sk_ei, self.sk_ai) if is_initiator else (self.sk_er, self.sk_ar)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChildKeys:
-    """Keys of both directions of a CHILD_SA. Initiator is who began the exchange that made the CHILD_SA."""
+    """The keys of both directions of a CHILD_SA. The roles are those of the exchange that created it."""
 
     initiator_to_responder: EspKeys
     responder_to_initiator: EspKeys
@@ -80,28 +80,28 @@ def derive_ike_keys(
     old_prf: int | None = None,
     additional_secrets: bytes = b"",
 ) -> IkeKeys:
-    """Make the keys of an IKE_SA: a new one, or one that replaces an old one.
+    """Derive the keys of an initial or a rekeyed IKE_SA.
 
-    New: ``SKEYSEED = prf(Ni | Nr, g^ir)``.
-    Rekeyed: ``SKEYSEED = prf(SK_d old, g^ir | Ni | Nr | more secrets)``, which is also what a key exchange in
-    IKE_INTERMEDIATE does with the SK_d so far (RFC 9370 section 2.2.2).
+    Initial: ``SKEYSEED = prf(Ni | Nr, g^ir)``.
+    Rekeyed: ``SKEYSEED = prf(SK_d old, g^ir | Ni | Nr | more secrets)``. A key exchange in IKE_INTERMEDIATE
+    uses the same formula with the current SK_d (RFC 9370 section 2.2.2).
     Then ``SK_d | SK_ai | SK_ar | SK_ei | SK_er | ... = prf+(SKEYSEED, Ni | Nr | SPIi | SPIr)``.
 
     Args:
-        prf, encryption, encryption_key_bits, integrity: the transforms negotiated, as in `IkeKeys`; an
+        prf, encryption, encryption_key_bits, integrity: the negotiated transforms, as in `IkeKeys`. An
             integrity transform of 0 means none.
-        nonce_i, nonce_r: of the exchange; without payload headers.
+        nonce_i, nonce_r: the nonces of the exchange, without payload headers.
         shared_secret: g^ir.
-        spi_i, spi_r: of the new IKE_SA, 8 bytes each.
-        old_sk_d: of the IKE_SA that is replaced; None for a new one.
-        old_prf: of the IKE_SA that is replaced, if it is not `prf`. It computes SKEYSEED and also
+        spi_i, spi_r: the SPIs of the new IKE_SA, 8 bytes each.
+        old_sk_d: SK_d of the IKE_SA that is rekeyed; None for an initial IKE_SA.
+        old_prf: the PRF of the IKE_SA that is rekeyed, if it is not `prf`. It computes SKEYSEED and also
             expands it, as in charon. RFC 7296 section 2.18 specifies the new PRF for the expansion, but the
             keys must equal those of charon.
-        additional_secrets: of additional key exchanges; used with `old_sk_d` only.
+        additional_secrets: the secrets of additional key exchanges. Requires `old_sk_d`.
 
     Raises:
-        UnsupportedTransformError: gossipsa cannot compute with these transforms.
-        KeymatInputError: the ingredients do not go together.
+        UnsupportedTransformError: gossipsa does not support these transforms.
+        KeymatInputError: the inputs are invalid or inconsistent.
     """
     if len(spi_i) != IKE_SPI_BYTES or len(spi_r) != IKE_SPI_BYTES:
         raise KeymatInputError("an IKE SPI has 8 bytes")
@@ -149,21 +149,21 @@ def derive_child_keys(
     shared_secret: bytes | None = None,
     additional_secrets: bytes = b"",
 ) -> ChildKeys:
-    """Make the keys of a CHILD_SA: ``KEYMAT = prf+(SK_d, [g^ir |] Ni | Nr [| more secrets])``.
+    """Derive the keys of a CHILD_SA: ``KEYMAT = prf+(SK_d, [g^ir |] Ni | Nr [| more secrets])``.
 
     Args:
-        sk_d, prf: of the IKE_SA under which the CHILD_SA was made; a later rekey of that changes nothing.
-        encryption, encryption_key_bits, integrity: the transforms negotiated, as in `IkeKeys`; an integrity
-            transform of 0 means none.
-        nonce_i, nonce_r: of the exchange; those of IKE_SA_INIT for the first CHILD_SA.
-        shared_secret: g^ir of a key exchange of its own (PFS), else None.
-        additional_secrets: of additional key exchanges (RFC 9370 section 2.2.4).
+        sk_d, prf: those of the IKE_SA that negotiated the CHILD_SA, even if it has been rekeyed since.
+        encryption, encryption_key_bits, integrity: the negotiated transforms, as in `IkeKeys`. An
+            integrity transform of 0 means none.
+        nonce_i, nonce_r: the nonces of the exchange; for the first CHILD_SA, those of IKE_SA_INIT.
+        shared_secret: g^ir of the CHILD_SA's own key exchange (PFS), or None.
+        additional_secrets: the secrets of additional key exchanges (RFC 9370 section 2.2.4).
 
     Raises:
-        UnsupportedTransformError: gossipsa cannot compute with these transforms.
+        UnsupportedTransformError: gossipsa does not support these transforms.
     """
     suite = cipher_suite(encryption=encryption, encryption_key_bits=encryption_key_bits, integrity=integrity)
-    # RFC 7296 section 2.17: initiator to responder first, and of each the cipher key first.
+    # RFC 7296 section 2.17: initiator to responder comes first, and the cipher key before the HMAC key.
     sizes = (suite.encryption_key_bytes, suite.integrity_key_bytes) * 2
     seed = (shared_secret or b"") + nonce_i + nonce_r + additional_secrets
     encryption_i, integrity_i, encryption_r, integrity_r = _cut(prf_plus(prf, sk_d, seed, sum(sizes)), sizes)

@@ -1,6 +1,6 @@
-"""Is an IKE daemon alive? An IKE_SA_INIT that can only be refused, and what counts as an answer.
+"""The liveness probe: an IKE_SA_INIT request that tests whether an IKE daemon is running.
 
-The single proposal (3DES, HMAC-MD5, 768-bit MODP) is one no gateway accepts, so that the daemon answers
+Its only proposal (3DES, HMAC-MD5, 768-bit MODP) is one that no gateway accepts, so the daemon answers
 NO_PROPOSAL_CHOSEN without computing a Diffie-Hellman value or keeping state.
 """
 
@@ -43,15 +43,15 @@ _TRANSFORMS: Sequence[tuple[int, int]] = (
 
 
 def encode_liveness_probe(*, spi_i: bytes, key_exchange: bytes, nonce: bytes) -> bytes:
-    """Build the IKE_SA_INIT request, without non-ESP marker.
+    """Build the IKE_SA_INIT request, without the non-ESP marker.
 
     Args:
-        spi_i: 8 random bytes, not all zero; the answer brings them back.
+        spi_i: 8 random bytes, not all zero. The response echoes them.
         key_exchange: 96 random bytes in place of a public value.
         nonce: 16 to 256 random bytes.
 
     Raises:
-        IkeFieldError: a wrong length, or a zero SPI.
+        IkeFieldError: a length is wrong, or the SPI is zero.
     """
     if len(spi_i) != IKE_SPI_BYTES or not any(spi_i):
         raise IkeFieldError("an initiator's SPI has 8 bytes and is not zero")
@@ -78,9 +78,9 @@ def encode_liveness_probe(*, spi_i: bytes, key_exchange: bytes, nonce: bytes) ->
 
 
 def is_sign_of_life(datagram: bytes, *, spi_i: bytes) -> bool:
-    """True for any well-formed answer to the probe with this SPI: refusal, cookie request, even acceptance.
+    """Return True for any well-formed response to the probe with this SPI.
 
-    Never raises: whatever else arrives is no sign of life.
+    An error notify, a cookie request and an accepted proposal all count. Never raises.
     """
     try:
         message = decode_message(datagram)

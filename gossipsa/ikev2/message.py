@@ -21,7 +21,7 @@ _PADDING_BYTES_MAX = 255
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):
-    """An IKE message, before it is protected or after protection was removed."""
+    """An IKE message in plaintext form, before encryption or after decryption."""
 
     spi_i: bytes
     """SPI of the original initiator of the IKE_SA, 8 bytes."""
@@ -30,13 +30,14 @@ class Message(msgspec.Struct, frozen=True, kw_only=True):
     exchange: int
     """Exchange type."""
     is_initiator: bool
-    """True if the sender is the original initiator of the IKE_SA, whoever starts this exchange."""
+    """The Initiator flag: the sender is the original initiator of the IKE_SA, not necessarily of this
+    exchange."""
     is_response: bool
     """True if the message answers the request with the same message ID."""
     message_id: int
     """Message ID, 32 bits."""
     payloads: tuple[Payload, ...] = ()
-    """In their order; without the SK payload that enclosed them."""
+    """The payloads in order, without the enclosing SK payload."""
 
 
 def peek_header(datagram: bytes) -> Header:
@@ -65,24 +66,24 @@ def decode_message(datagram: bytes) -> Message:
         IkeMessageError: malformed, or protected.
     """
     header = decode_header(datagram)
-    # The next payload of an SK payload is its first inner one: no chain to follow out here.
+    # The Next Payload field of SK names the first encrypted payload, so the chain cannot be followed.
     if header.next_payload in (PayloadType.SK, PayloadType.SKF):
         raise IkeMessageError("message is protected")
     return _message(header, decode_chain(header.next_payload, datagram[HEADER_BYTES:]))
 
 
 def seal_message(message: Message, keys: IkeKeys, *, iv: bytes, padding: bytes | None = None) -> bytes:
-    """Protect a message: with SK_ei and SK_ai if the original initiator sends it, else with SK_er and SK_ar.
+    """Encrypt and authenticate a message in an SK payload.
+
+    A message from the original initiator uses SK_ei and SK_ai. One from the responder uses SK_er and SK_ar.
 
     Args:
-        message: what to send.
-        keys: of the IKE_SA.
-        iv: `keys.suite.iv_bytes` long. With a counter mode never used before under the same key; with CBC
-            unpredictable.
-        padding: contents of the padding, without the pad length; None for the shortest, of zeros.
+        iv: `keys.suite.iv_bytes` long. With a counter mode it must be unique under the key. With CBC it
+            must be unpredictable.
+        padding: the padding bytes, without the pad length. None selects the minimum number of zeros.
 
     Raises:
-        IkeFieldError: a field does not fit, or the padding has a wrong length.
+        IkeFieldError: a field is out of range, or the padding has the wrong length.
         CipherInputError: the IV has the wrong length.
     """
     suite = keys.suite
@@ -110,18 +111,18 @@ def open_message(datagram: bytes, keys: IkeKeys) -> Message:
 
     Args:
         datagram: the whole message, without the non-ESP marker.
-        keys: of the IKE_SA that its SPIs name.
+        keys: the keys of the IKE_SA that the message's SPIs identify.
 
     Raises:
-        IkeAuthenticationError: not protected with these keys, or damaged.
-        IkeFragmentError: a fragment (SKF payload, RFC 7383).
-        IkeMessageError: anything else that is wrong with it; base of the two above.
+        IkeAuthenticationError: the integrity check failed.
+        IkeFragmentError: the message is a fragment (SKF payload, RFC 7383).
+        IkeMessageError: the message is malformed. This is the base class of the other two.
     """
     header = decode_header(datagram)
     if header.next_payload == PayloadType.SKF:
         raise IkeFragmentError("IKE message is a fragment")
     if header.next_payload != PayloadType.SK:
-        # RFC 7296 section 3.14 lets other payloads stand before SK; no exchange after IKE_SA_INIT does so.
+        # RFC 7296 section 3.14 allows other payloads before SK, but no exchange after IKE_SA_INIT has any.
         raise IkeMessageError(f"first payload has type {header.next_payload} and not SK")
     plaintext_offset = HEADER_BYTES + GENERIC_HEADER.size
     if len(datagram) < plaintext_offset:

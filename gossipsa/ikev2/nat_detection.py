@@ -1,8 +1,9 @@
-"""NAT detection (RFC 7296 section 2.23), as a client is to find it when it is called to another address.
+"""NAT detection payloads (RFC 7296 section 2.23) for the request that redirects a client.
 
-Each side hashes the addresses of a message; the other one compares with what arrives, and sends ESP in UDP if
-they differ. A client decides that anew whenever it is told to move (RFC 4555 section 3.8). The SAs at its new
-gateway are what the old one had: so it has to find what it found before, behind the same NAT or without one.
+Each side sends hashes of a message's addresses. The receiver compares them with the addresses that it sees,
+and encapsulates ESP in UDP if they differ. A client repeats this test on every address update (RFC 4555
+section 3.8). The new owner installs the SAs with the old owner's encapsulation, so the payloads must lead the
+client to the same result as before.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ NAT_DETECTION_TYPES = frozenset({NotifyType.NAT_DETECTION_SOURCE_IP, NotifyType.
 
 
 class NatCondition(IntFlag):
-    """What `IkeSa.conditions` says of NATs: numbers of charon (ike_condition_t), on which records agree."""
+    """The NAT flags in `IkeSa.conditions`. Records use the values of charon's ike_condition_t."""
 
     GATEWAY_BEHIND_NAT = 1 << 1
     CLIENT_BEHIND_NAT = 1 << 2
     ENCAPSULATION_FORCED = 1 << 3
-    """The gateway is configured to send ESP in UDP always, and says that it is behind a NAT."""
+    """The gateway is configured to always encapsulate ESP in UDP, and pretends to be behind a NAT."""
 
 
 _ANY_NAT = (
@@ -40,16 +41,16 @@ def is_encapsulated(ike_sa: IkeSa) -> bool:
 
 
 def nat_detection(ike_sa: IkeSa, *, source: Endpoint, destination: Endpoint) -> tuple[Notify, Notify]:
-    """Both payloads of a request to a client: it finds the NATs that it found when it connected."""
+    """Build both payloads so that the client detects the same NATs as when it connected."""
     if ike_sa.conditions & (NatCondition.GATEWAY_BEHIND_NAT | NatCondition.ENCAPSULATION_FORCED):
-        source = _nowhere(source)
+        source = _mismatching(source)
     if ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT:
-        destination = _nowhere(destination)
+        destination = _mismatching(destination)
     return nat_detection_between(ike_sa.spis, source=source, destination=destination)
 
 
 def nat_detection_between(spis: IkeSpis, *, source: Endpoint, destination: Endpoint) -> tuple[Notify, Notify]:
-    """Both payloads of a message between two endpoints: whoever gets it from or at others finds a NAT."""
+    """Build both payloads for these endpoints. A receiver that sees other endpoints detects a NAT."""
     return (
         Notify(type=NotifyType.NAT_DETECTION_SOURCE_IP, data=_hash(spis, source)),
         Notify(type=NotifyType.NAT_DETECTION_DESTINATION_IP, data=_hash(spis, destination)),
@@ -62,6 +63,6 @@ def _hash(spis: IkeSpis, endpoint: Endpoint) -> bytes:
     return hashlib.sha1(b"".join(parts), usedforsecurity=False).digest()
 
 
-def _nowhere(endpoint: Endpoint) -> Endpoint:
-    """No message comes from there, or gets there: whoever compares finds a NAT."""
+def _mismatching(endpoint: Endpoint) -> Endpoint:
+    """Return the endpoint with port 0. Its hash matches no real packet, so the receiver detects a NAT."""
     return msgspec.structs.replace(endpoint, port=0)

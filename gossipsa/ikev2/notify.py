@@ -1,4 +1,4 @@
-"""Notify payloads (RFC 7296 section 3.10), and those that move a client to another gateway (RFC 4555)."""
+"""Notify payloads (RFC 7296 section 3.10), including the MOBIKE ones that redirect a client (RFC 4555)."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ class Notify(msgspec.Struct, frozen=True, kw_only=True):
     """A Notify payload."""
 
     type: int
-    """Notify message type: an error below 16384, a status from there."""
+    """Notify message type: an error below 16384, otherwise a status."""
     data: bytes = b""
-    """Whatever the type says."""
+    """Notification data, whose meaning depends on the type."""
     protocol: int = ProtocolId.NONE
-    """Kind of the SA spoken of, 0 if there is none or it is the IKE_SA."""
+    """Protocol ID of the SA concerned; 0 if there is none or it is the IKE_SA."""
     spi: bytes = b""
     """SPI of that SA, empty if there is none or it is the IKE_SA; 4 bytes for ESP."""
     critical: bool = False
@@ -32,7 +32,6 @@ class Notify(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def payload_type(self) -> int:
-        """PayloadType.NOTIFY."""
         return PayloadType.NOTIFY
 
     @property
@@ -70,16 +69,16 @@ def decode_notify(body: bytes, *, critical: bool) -> Notify:
 
 
 def additional_address(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> Notify:
-    """One more address of the sender: ADDITIONAL_IP4_ADDRESS or ADDITIONAL_IP6_ADDRESS.
+    """Build an ADDITIONAL_IP4_ADDRESS or ADDITIONAL_IP6_ADDRESS notify for another address of the sender.
 
-    The list in one message replaces what was announced before (RFC 4555 section 3.6).
+    The addresses in one message replace those announced before (RFC 4555 section 3.6).
     """
     kind = NotifyType.ADDITIONAL_IP4_ADDRESS if address.version == 4 else NotifyType.ADDITIONAL_IP6_ADDRESS
     return Notify(type=kind, data=address.packed)
 
 
 def no_additional_addresses() -> Notify:
-    """NO_ADDITIONAL_ADDRESSES: the sender has only the address this comes from (RFC 4555 section 3.6)."""
+    """NO_ADDITIONAL_ADDRESSES: the sender has only this message's source address (RFC 4555 section 3.6)."""
     return Notify(type=NotifyType.NO_ADDITIONAL_ADDRESSES)
 
 
@@ -89,15 +88,13 @@ def update_sa_addresses() -> Notify:
 
 
 def cookie2(cookie: bytes) -> Notify:
-    """COOKIE2: the answer must bring the same bytes back, which proves that the peer receives here.
-
-    Source: RFC 4555 section 3.7.
+    """COOKIE2: a return routability check, which the response must echo (RFC 4555 section 3.7).
 
     Args:
         cookie: 8 to 64 unpredictable bytes.
 
     Raises:
-        IkeFieldError: wrong length.
+        IkeFieldError: the cookie has the wrong length.
     """
     if not COOKIE2_BYTES_MIN <= len(cookie) <= COOKIE2_BYTES_MAX:
         raise IkeFieldError("a COOKIE2 has 8 to 64 bytes")

@@ -1,4 +1,4 @@
-"""Chains of payloads (RFC 7296 section 3.2): Notify and Delete are understood, others are kept as bytes."""
+"""Payload chains (RFC 7296 section 3.2). Notify and Delete are parsed; other payloads stay as bytes."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ _U16_MAX = 0xFFFF
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delete:
-    """A Delete payload (RFC 7296 section 3.11): the sender's inbound SAs that are gone."""
+    """A Delete payload (RFC 7296 section 3.11), which lists the sender's deleted inbound SAs."""
 
     protocol: int
-    """Kind of the SAs. An IKE_SA is deleted without naming an SPI."""
+    """Protocol ID of the SAs. A Delete for the IKE_SA has no SPI."""
     spis: tuple[bytes, ...] = ()
     """SPIs of the SAs, all of one length; 4 bytes for ESP."""
     critical: bool = False
@@ -32,7 +32,6 @@ class Delete:
 
     @property
     def payload_type(self) -> int:
-        """PayloadType.DELETE."""
         return PayloadType.DELETE
 
     def encode_body(self) -> bytes:
@@ -48,12 +47,12 @@ class Delete:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RawPayload:
-    """A payload that is passed on as it came: unknown to gossipsa, or none of its business."""
+    """A payload that gossipsa does not parse."""
 
     payload_type: int
     """Payload type, 1 to 255, neither Notify nor Delete."""
     body: bytes = field(repr=False)
-    """What follows the generic header."""
+    """The bytes after the generic payload header."""
     critical: bool = False
     """The receiver must reject the message if it does not know the payload type."""
 

@@ -1,4 +1,4 @@
-"""prf and prf+, the functions all IKEv2 keys come from (RFC 7296 section 2.13)."""
+"""The functions prf and prf+, from which all IKEv2 keys are derived (RFC 7296 section 2.13)."""
 
 from __future__ import annotations
 

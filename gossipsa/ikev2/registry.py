@@ -1,7 +1,7 @@
-"""Numbers of IKEv2.
+"""IKEv2 protocol numbers, from the IANA registry "Internet Key Exchange Version 2 (IKEv2) Parameters".
 
-Source: IANA registry "Internet Key Exchange Version 2 (IKEv2) Parameters". Fields of decoded messages are
-plain integers, so that a number missing here is data and never an exception; `describe` names them for logs.
+Fields of decoded messages are plain integers, so a number that is missing here raises no exception.
+`describe` names numbers for logs.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ __all__ = [
 
 
 class ExchangeType(IntEnum):
-    """What a request and its response are about."""
+    """Exchange types (RFC 7296 section 3.1)."""
 
     IKE_SA_INIT = 34
     IKE_AUTH = 35
@@ -37,7 +37,7 @@ class ExchangeType(IntEnum):
 
 
 class PayloadType(IntEnum):
-    """What a payload holds; names as in RFC 7296 section 3.2."""
+    """Payload types (RFC 7296 section 3.2)."""
 
     NONE = 0
     SA = 33
@@ -60,7 +60,7 @@ class PayloadType(IntEnum):
 
 
 class ProtocolId(IntEnum):
-    """Which kind of SA a proposal, notify or delete speaks of; 0 in a notify that names no SA."""
+    """The kind of SA that a proposal, Notify or Delete refers to; 0 in a Notify without an SA."""
 
     NONE = 0
     IKE = 1
@@ -69,7 +69,7 @@ class ProtocolId(IntEnum):
 
 
 class NotifyType(IntEnum):
-    """Errors below 16384, status from there."""
+    """Notify message types. Errors are below 16384, and status types start there."""
 
     UNSUPPORTED_CRITICAL_PAYLOAD = 1
     INVALID_IKE_SPI = 4

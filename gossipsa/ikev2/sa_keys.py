@@ -1,4 +1,4 @@
-"""Keys of the SAs that a record describes."""
+"""Derives the keys of the SAs in a client's record."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from gossipsa.ipsec.security_association import ChildSa, IkeSa
 
 
 def ike_keys_of(ike_sa: IkeSa) -> IkeKeys:
-    """The keys of an IKE_SA, from its nonces and secrets.
+    """Derive the keys of an IKE_SA from its nonces and secrets.
 
     Raises:
-        CallerError: a transform or a length that cannot be.
+        CallerError: a transform is unsupported or a length is invalid.
     """
     return derive_ike_keys(
         prf=ike_sa.prf,
@@ -29,13 +29,13 @@ def ike_keys_of(ike_sa: IkeSa) -> IkeKeys:
 
 
 def child_keys_of(ike_sa: IkeSa, child: ChildSa) -> ChildKeys:
-    """The keys of a CHILD_SA.
+    """Derive the keys of a CHILD_SA.
 
     Args:
-        ike_sa: the IKE_SA under which it was negotiated.
+        ike_sa: the IKE_SA under which the CHILD_SA was negotiated.
 
     Raises:
-        CallerError: a transform or a length that cannot be.
+        CallerError: a transform is unsupported or a length is invalid.
     """
     return derive_child_keys(
         sk_d=ike_keys_of(ike_sa).sk_d,

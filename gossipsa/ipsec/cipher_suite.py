@@ -1,7 +1,7 @@
-"""One pair of encryption and integrity transforms, as ESP packets and IKE messages both use it.
+"""A pair of encryption and integrity transforms, shared by ESP packets and IKE messages.
 
-Both protocols send ``IV | ciphertext | ICV`` and authenticate a header in front of it; they differ in that
-header and in their padding, which is why those stay in `gossipsa.ipsec.esp` and `gossipsa.ikev2.message`.
+Both protocols send ``IV | ciphertext | ICV`` and authenticate a header before it. The header and the padding
+differ, so `gossipsa.ipsec.esp` and `gossipsa.ikev2.message` handle those.
 
 Sources: RFC 3602 (AES-CBC), RFC 3686 and 5930 (AES-CTR), RFC 4309 and 5282 (AES-CCM), RFC 4106 and 5282
 (AES-GCM), RFC 7634 (ChaCha20-Poly1305), RFC 2404 (HMAC-SHA-1-96), RFC 4868 (HMAC-SHA-2).
@@ -23,7 +23,7 @@ from gossipsa.ipsec.transforms import IntegrityTransform as Integ
 
 
 class UnsupportedTransformError(CallerError):
-    """A transform, or a combination of transforms, that gossipsa cannot compute with. Nothing changed."""
+    """gossipsa does not support this transform or combination of transforms. No state changed."""
 
 
 class CipherInputError(CallerError):
@@ -40,9 +40,9 @@ class _Mode(Enum):
 
 class _Encryption(msgspec.Struct, frozen=True, kw_only=True):
     mode: _Mode
-    key_bits: tuple[int, ...]  # allowed lengths; the only one is implied where a peer announces none
+    key_bits: tuple[int, ...]  # allowed lengths; if there is only one, it need not be negotiated
     salt_bytes: int  # taken from the end of the key material
-    iv_bytes: int  # the part of the nonce that travels
+    iv_bytes: int  # the part of the nonce that is sent in the packet
     block_bytes: int  # the plaintext must be a multiple of this
     icv_bytes: int  # 0: needs an integrity transform
 
@@ -108,7 +108,7 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
     integrity_key_bytes: int
     """Key material for the HMAC; 0 with an AEAD cipher."""
     iv_bytes: int
-    """Length of the IV that travels."""
+    """Length of the IV in the packet."""
     block_bytes: int
     """The plaintext must be a multiple of this many bytes."""
     icv_bytes: int
@@ -116,7 +116,7 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def overhead_bytes(self) -> int:
-        """What `seal` adds to the plaintext."""
+        """The number of bytes that `seal` adds to the plaintext."""
         return self.iv_bytes + self.icv_bytes
 
     def seal(
@@ -129,19 +129,19 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
         header: bytes,
         implicit_trailer: bytes = b"",
     ) -> bytes:
-        """Return ``IV | ciphertext | ICV``.
+        """Encrypt and authenticate the plaintext, and return ``IV | ciphertext | ICV``.
 
         Args:
-            encryption_key: `encryption_key_bytes` long, salt at the end.
+            encryption_key: `encryption_key_bytes` long, ending with the salt.
             integrity_key: `integrity_key_bytes` long.
-            iv: `iv_bytes` long; never used twice under one key with a counter mode.
+            iv: `iv_bytes` long. With a counter mode it must be unique under the key.
             plaintext: already padded to `block_bytes`.
-            header: authenticated, stands before the IV on the wire (AEAD: the associated data).
+            header: the authenticated bytes that precede the IV; with AEAD, the associated data.
             implicit_trailer: with HMAC, authenticated after the ciphertext but not sent: the high half of an
-                extended sequence number (RFC 4303 section 2.2.1). An AEAD cipher has it in `header`.
+                extended sequence number (RFC 4303 section 2.2.1). With AEAD it is part of `header`.
 
         Raises:
-            CipherInputError: a length does not fit.
+            CipherInputError: a length is wrong.
         """
         self._check_keys(encryption_key, integrity_key)
         if len(iv) != self.iv_bytes:
@@ -225,7 +225,7 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
             case _Mode.GCM if self.icv_bytes == _FULL_TAG_BYTES:
                 return crypto.AESGCM(key).encrypt(salt + iv, plaintext, header)
             case _Mode.GCM:
-                # The one-shot class knows whole tags only.
+                # The AESGCM class does not support truncated tags.
                 encryptor = crypto.Cipher(crypto.algorithms.AES(key), crypto.modes.GCM(salt + iv)).encryptor()
                 encryptor.authenticate_additional_data(header)
                 ciphertext = encryptor.update(plaintext) + encryptor.finalize()
@@ -318,7 +318,7 @@ def cipher_suite_for_key(*, encryption: int, encryption_key_bytes: int, integrit
     """
     cipher = _ENCRYPTION.get(encryption)
     salt_bytes = cipher.salt_bytes if cipher else 0
-    # A key of no length must not pass for a key length left out.
+    # Map an empty key to -1, because `cipher_suite` would take 0 as the default length.
     key_bits = 8 * (encryption_key_bytes - salt_bytes) or -1
     return cipher_suite(encryption=encryption, encryption_key_bits=key_bits, integrity=integrity)
 

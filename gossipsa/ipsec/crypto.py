@@ -1,6 +1,7 @@
-"""What we use of the package `cryptography`. Each name is loaded when it is first asked for.
+"""Lazy imports from the `cryptography` package. Each name is loaded on first use.
 
-It takes 6 MB of memory and some 20 ms: at the first session with another gateway, or the first client.
+The package takes 6 MB of memory and about 20 ms to load. That cost is deferred until the first mesh session
+or the first client.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ else:
     def __getattr__(name):
         for place, names in _PLACES.items():
             if name in names:
-                # `from place import name`. The next time it is found like any other name.
+                # Equivalent to `from place import name`. Storing the global bypasses this hook next time.
                 found = globals()[name] = getattr(__import__(place, fromlist=names), name)
                 return found
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
@@ -47,7 +48,7 @@ __all__ = [
 
 @cache
 def hash_algorithm(name: str) -> hashes.HashAlgorithm:
-    """By the name of its class in `hashes`."""
+    """Return the hash algorithm with this class name in `hashes`, such as "SHA256"."""
     from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
 
     algorithm: hashes.HashAlgorithm = getattr(hashes, name)()

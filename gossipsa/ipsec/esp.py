@@ -28,10 +28,10 @@ _EXTENDED = struct.Struct("!III")
 _U32_MAX = 0xFFFFFFFF
 _ALIGNMENT_BYTES = 4  # RFC 4303 section 2.4
 _PADDING = tuple(bytes((*range(1, size + 1), size)) for size in range(_ALIGNMENT_BYTES))
-"""With its length, for ciphers that need no whole blocks."""
+"""The padding and Pad Length field by padding size, for ciphers without a block size."""
 _SALT_BYTES = 4  # RFC 4106 section 4, RFC 7634 section 2
 _ONE_SHOT_BYTES_MIN = 32
-"""Header, IV and ICV of these."""
+"""Size of the header, IV and ICV with the ciphers that `EspCipher` caches."""
 
 
 class EspPacketError(PeerError):
@@ -51,7 +51,7 @@ class EspKeys:
     integrity: int | None
     """IANA number of the integrity transform; None with an AEAD cipher."""
     encryption_key: Secret = field(repr=False)
-    """Cipher key, salt at its end: in the layout of the Linux kernel too."""
+    """The cipher key followed by its salt, which is also the Linux kernel's layout."""
     integrity_key: Secret = field(repr=False, default=Secret())
     """HMAC key; empty with an AEAD cipher."""
 
@@ -66,11 +66,11 @@ class EspKeys:
 
 
 class EspCipher:
-    """One direction of a CHILD_SA that has many packets: whatever is the same for all is done once.
+    """Encrypts or decrypts many packets of one ESP SA, setting up the cipher only once.
 
     Raises:
         CipherInputError: a key has the wrong length.
-        UnsupportedTransformError: gossipsa cannot compute with these transforms.
+        UnsupportedTransformError: gossipsa does not support these transforms.
     """
 
     __slots__ = ("_aead", "_is_extended", "_keys", "_salt", "iv_bytes")
@@ -81,7 +81,7 @@ class EspCipher:
         suite = keys.suite
         self.iv_bytes = suite.iv_bytes
         self._aead: crypto.AESGCM | crypto.ChaCha20Poly1305 | None = None
-        """None for transforms that are not worth it: they are computed packet by packet."""
+        """The cached cipher. None for other transforms, which are set up for each packet."""
         key, self._salt = keys.encryption_key[:-_SALT_BYTES], keys.encryption_key[-_SALT_BYTES:]
         if keys.encryption == EncryptionTransform.AES_GCM_16:
             self._aead = crypto.AESGCM(key)
@@ -89,7 +89,7 @@ class EspCipher:
             self._aead = crypto.ChaCha20Poly1305(key)
 
     def seal(self, *, spi: int, sequence: int, payload: bytes, next_header: int, iv: bytes) -> bytes:
-        """As `seal_esp`, with the whole sequence number."""
+        """Like `seal_esp`, but takes the full sequence number."""
         low, high = sequence & _U32_MAX, sequence >> 32 if self._is_extended else None
         if self._aead is None:
             return seal_esp(
@@ -108,7 +108,8 @@ class EspCipher:
         return outer + iv + self._aead.encrypt(self._salt + iv, plaintext, header)
 
     def open(self, packet: bytes, *, sequence: int) -> tuple[int, bytes]:
-        """Next header and payload of a packet, given its whole sequence number. Raises EspPacketError."""
+        """Decrypt a packet with this full sequence number to (next header, payload). Raises
+        EspPacketError."""
         high = sequence >> 32 if self._is_extended else None
         if self._aead is None or len(packet) < _ONE_SHOT_BYTES_MIN:
             opened = open_esp(packet, self._keys, sequence_high=high)
@@ -122,17 +123,17 @@ class EspCipher:
 
 
 class EspHeader(msgspec.Struct, frozen=True, kw_only=True):
-    """What everybody on the path can read."""
+    """The unencrypted header of an ESP packet."""
 
     spi: int
-    """Security parameters index, in the byte order of the wire read as a big-endian number."""
+    """The Security Parameters Index, read from the packet as a big-endian number."""
     sequence_low: int
     """Low 32 bits of the sequence number."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EspPacket:
-    """A packet that authenticated and was decrypted."""
+    """An authenticated and decrypted ESP packet."""
 
     spi: int
     sequence_low: int
@@ -159,13 +160,13 @@ def seal_esp(
         keys: transforms and keys of this direction.
         payload: transport segment or whole inner IP packet.
         next_header: IP protocol number of the payload.
-        iv: as long as the transform says (`keys.suite.iv_bytes`); never used twice with a counter mode.
+        iv: `keys.suite.iv_bytes` long. With a counter mode it must be unique under the key.
         sequence_high: high 32 bits of an extended sequence number; None without ESN.
 
     Raises:
         EspFieldError: a number does not fit its field.
         CipherInputError: a key or the IV has the wrong length.
-        UnsupportedTransformError: gossipsa cannot compute with these transforms.
+        UnsupportedTransformError: gossipsa does not support these transforms.
     """
     if not (0 <= spi <= _U32_MAX and 0 <= sequence_low <= _U32_MAX and 0 <= next_header <= 0xFF):
         raise EspFieldError("SPI, sequence number or next header out of range")
@@ -174,7 +175,7 @@ def seal_esp(
     suite = keys.suite
     alignment = max(suite.block_bytes, _ALIGNMENT_BYTES)
     padding_bytes = -(len(payload) + 2) % alignment
-    # RFC 4303 section 2.4: padding counts 1, 2, 3.
+    # RFC 4303 section 2.4: the padding bytes are 1, 2, 3 and so on.
     trailer = bytes(range(1, padding_bytes + 1)) + bytes((padding_bytes, next_header))
     header, implicit_trailer = _authenticated(suite, spi, sequence_low, sequence_high)
     sealed = suite.seal(
@@ -219,7 +220,7 @@ def open_esp(packet: bytes, keys: EspKeys, *, sequence_high: int | None = None) 
 
 
 def _without_trailer(plaintext: bytes) -> tuple[int, bytes]:
-    """Next header and payload."""
+    """Strip the ESP trailer, and return the next header and the payload."""
     if len(plaintext) < 2 or len(plaintext) < plaintext[-2] + 2:
         raise EspPacketError("ESP padding is longer than the packet")
     return plaintext[-1], plaintext[: len(plaintext) - 2 - plaintext[-2]]
@@ -240,7 +241,8 @@ def peek_esp(packet: bytes) -> EspHeader:
 def _authenticated(
     suite: CipherSuite, spi: int, sequence_low: int, sequence_high: int | None
 ) -> tuple[bytes, bytes]:
-    """Return what is authenticated before the IV and after the ciphertext."""
+    """Return the data that is authenticated before the IV, and the data authenticated after the
+    ciphertext."""
     if sequence_high is None:
         return _HEADER.pack(spi, sequence_low), b""
     if suite.integrity is None:

@@ -1,11 +1,12 @@
-"""Lanes: the parts of a key's sequence-number space that single boots hold: no number is used twice.
+"""Lanes: ranges of a key's ESP sequence numbers, each reserved for one instance, so none is used twice.
 
-Numbers below 2^30 belong to the creator of the key. From 2^30 up to 2^31 they are cut into blocks of 2^20;
-block b belongs to lane b mod 64. Whoever holds a lane holds all its blocks. A lane changes hands only away
-from its holder, once, and never comes back: uniqueness needs no clock, no quorum and no consensus.
+Numbers below 2^30 belong to the instance that negotiated the key, its creator. The numbers from 2^30 to 2^31
+are divided into blocks of 2^20, and block b belongs to lane b mod 64. The holder of a lane owns all its
+blocks. Only the holder can give a lane away, and it never gets the lane back, so uniqueness needs no clock,
+quorum or consensus.
 
-Receivers accept a jump forward of up to 2^31 with ESN and without (Linux, xfrm_replay_advance_esn), and the
-high half of an ESN is never used here.
+Receivers accept a forward jump of up to 2^31, with or without ESN (Linux, xfrm_replay_advance_esn). Lanes
+never use the high half of an ESN.
 """
 
 from __future__ import annotations
@@ -17,57 +18,57 @@ import msgspec
 LANE_COUNT = 64
 LANE_PACKETS = 1 << 20
 SHARED_FIRST = 1 << 30
-"""First number that is not the creator's alone."""
+"""The first sequence number that belongs to a lane."""
 SHARED_END = 1 << 31
 CREATOR_REKEY = 1 << 29
-"""The creator asks for a rekey here."""
+"""The sequence number at which the creator requests a rekey."""
 ALL_LANES = (1 << LANE_COUNT) - 1
 GRANT_LANES_MAX = 8
 
 ROUND_PACKETS = LANE_PACKETS * LANE_COUNT
-"""After so many numbers it is the same lanes' turn again."""
+"""The distance between two blocks of the same lane."""
 _ROUNDS = (SHARED_END - SHARED_FIRST) // ROUND_PACKETS
 
 
 class NumberRange(msgspec.Struct, frozen=True, gc=False):
-    """Numbers `first` to `last`, both included."""
+    """The sequence numbers from `first` to `last`, inclusive."""
 
     first: int
     last: int
 
 
 class LaneBook(msgspec.Struct, frozen=True, gc=False):
-    """What one boot may still use of one key, as two sets of lanes (bit i stands for lane i).
+    """The lanes of one key that one instance may still use. In each set, bit i stands for lane i.
 
-    A value: every operation returns the next one.
+    The book is immutable: operations return a new one.
     """
 
     held: int = 0
     seen: int = 0
-    """Every lane that this boot was ever granted: none of them is accepted a second time."""
+    """Every lane that was ever granted to this instance. None of them is accepted a second time."""
 
     @classmethod
     def of_creator(cls) -> LaneBook:
         return cls(held=ALL_LANES, seen=ALL_LANES)
 
     def accept(self, lanes: int) -> LaneBook:
-        """Takes a grant; lanes that were granted before stay burnt."""
+        """Add the granted lanes, ignoring any that this instance was granted before."""
         fresh = lanes & ALL_LANES & ~self.seen
         return LaneBook(held=self.held | fresh, seen=self.seen | fresh)
 
     @lru_cache(maxsize=256)  # noqa: B019 - a value, and most keys have one of a few.
     def give(self, *, keep: int = 0) -> tuple[LaneBook, int]:
-        """Gives some lanes away for good: at most eight, at most a quarter, adjacent ones if possible.
+        """Give lanes away permanently: at most eight, at most a quarter of those held, adjacent if possible.
 
         Args:
-            keep: lanes that cannot be given, because numbers of them may have been used.
+            keep: lanes that must not be given away, because some of their numbers may have been used.
 
         Returns:
-            The book without them, and the lanes given; 0 if there are too few to give any.
+            The new book, and the set of lanes given, which is 0 if there are too few to give any.
         """
         available = self.held & ~keep
         given = 0
-        # The highest ones: a taker works upward from its lowest.
+        # Give the highest lanes, because a new owner uses its own from the lowest upward.
         for _ in range(min(GRANT_LANES_MAX, self.held.bit_count() // 4, available.bit_count())):
             highest = 1 << available.bit_length() - 1
             given |= highest
@@ -75,14 +76,14 @@ class LaneBook(msgspec.Struct, frozen=True, gc=False):
         return LaneBook(held=self.held & ~given, seen=self.seen), given
 
     def burn(self) -> LaneBook:
-        """Gives everything up: the record was dropped, or a higher epoch took it."""
+        """Give up all lanes, because the record was dropped or superseded by a higher epoch."""
         return LaneBook(held=0, seen=self.seen)
 
     def first_range(self, above: int) -> NumberRange | None:
-        """The lowest run of numbers that this boot may use, all above `above`; None if there is none.
+        """Return the lowest range of numbers above `above` that this instance may use, or None.
 
-        It starts at the start of a block and runs without a gap through at most half of the lanes held, so
-        that the others can be passed on to replicas.
+        The range is contiguous and starts at a block boundary. It covers at most half of the lanes held (but
+        at least one), so that the others can be granted to replicas.
         """
         block = self._first_block(above)
         if block is None:
@@ -101,7 +102,7 @@ class LaneBook(msgspec.Struct, frozen=True, gc=False):
 
 
 def lane_of(number: int) -> int | None:
-    """The lane a number lies in; None outside the shared region."""
+    """Return the lane of a sequence number, or None if it is outside the range divided into lanes."""
     if not SHARED_FIRST <= number < SHARED_END:
         return None
     return (number - SHARED_FIRST) // LANE_PACKETS % LANE_COUNT

@@ -1,7 +1,7 @@
-"""Anti-replay window of an inbound SA: RFC 4303 section 3.4.3, extended sequence numbers by its appendix A2.
+"""The anti-replay window of an inbound SA (RFC 4303 section 3.4.3, and appendix A2 for ESN).
 
-Checking and accepting are two steps: a packet is checked before it is decrypted, and only a packet that
-authenticated may move the window.
+Checking and accepting are separate steps: a packet is checked before it is decrypted, and moves the window
+only after it has been authenticated.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _U32 = 1 << 32
 
 
 class ReplayWindowError(CallerError):
-    """An impossible window, or a sequence number that does not fit. The window is unchanged."""
+    """The window's parameters or a sequence number are invalid. The window is unchanged."""
 
 
 class ReplayVerdict(Enum):
-    """What the window says about a sequence number."""
+    """The result of checking a sequence number against the window."""
 
     FRESH = "fresh"
     """Never accepted and not too old."""
@@ -36,9 +36,9 @@ class ReplayVerdict(Enum):
 
 
 class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The highest sequence number accepted and which of those below it were.
+    """The highest accepted sequence number, and a bitmap of the accepted numbers below it.
 
-    A value: `accept` returns the next one.
+    The window is immutable: `accept` returns a new one.
     """
 
     window_packets: int
@@ -64,15 +64,15 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     def from_ring(
         cls, words: Sequence[int], *, top_sequence: int, window_packets: int, extended: bool
     ) -> ReplayWindow:
-        """Read the ring of bits that Linux keeps (xfrm_replay_state_esn, with ESN or without).
+        """Convert from the circular bitmap of Linux (xfrm_replay_state_esn, with or without ESN).
 
-        Number n stands at bit (n - 1) mod `window_packets`, counted from the lowest bit of the first word.
+        Sequence number n is at bit (n - 1) mod `window_packets`, from the lowest bit of the first word.
 
         Args:
-            words: the bitmap, 32 bits a word, lowest first.
+            words: the bitmap in 32-bit words, lowest first.
 
         Raises:
-            ReplayWindowError: the words do not fit the window.
+            ReplayWindowError: the words do not match the window size.
         """
         window = cls(window_packets=window_packets, extended=extended, top_sequence=top_sequence)
         if len(words) != -(-window_packets // 32) or min(words) < 0 or max(words) >= _U32:
@@ -87,14 +87,14 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return _ring(bitmap, top % width, width)
 
     def infer_sequence(self, sequence_low: int) -> int | None:
-        """Complete the 32 bits that travel to the whole sequence number.
+        """Infer the full sequence number from the low 32 bits in a packet.
 
         Returns:
             With ESN, the number that lies in the window or less than 2^32 minus the window above it (RFC 4303
             appendix A2.2); None if that would be below zero or above 2^64 - 1. Without ESN, `sequence_low`.
 
         Raises:
-            ReplayWindowError: not a 32-bit number.
+            ReplayWindowError: `sequence_low` is not a 32-bit number.
         """
         if not 0 <= sequence_low < _U32:
             raise ReplayWindowError("low half of a sequence number has 32 bits")
@@ -104,15 +104,15 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         bottom_low = (top_low - self.window_packets + 1) % _U32
         if top_low >= self.window_packets - 1:  # Case A: the window lies in one subspace.
             high = top_high if sequence_low >= bottom_low else top_high + 1
-        else:  # Case B: it reaches back into the subspace before.
+        else:  # Case B: the window spans two subspaces.
             high = top_high - 1 if sequence_low >= bottom_low else top_high
         return high * _U32 + sequence_low if 0 <= high < _U32 else None
 
     def check(self, sequence: int) -> ReplayVerdict:
-        """Judge a whole sequence number; changes nothing.
+        """Check a full sequence number without changing the window.
 
         Raises:
-            ReplayWindowError: the number does not fit.
+            ReplayWindowError: the number is out of range.
         """
         if sequence >> (64 if self.extended else 32):
             raise ReplayWindowError("sequence number does not fit")
@@ -125,10 +125,10 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return ReplayVerdict.FRESH
 
     def accept(self, sequence: int) -> ReplayWindow:
-        """Return the window after a packet with this whole sequence number authenticated.
+        """Return the window after accepting an authenticated packet with this full sequence number.
 
         Raises:
-            ReplayWindowError: the number does not fit, or `check` does not call it fresh.
+            ReplayWindowError: the number is out of range or not fresh.
         """
         if self.check(sequence) is not ReplayVerdict.FRESH:
             raise ReplayWindowError("only a fresh sequence number can be accepted")
@@ -142,7 +142,7 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self._moved(sequence, (self.bitmap << advance | 1) & mask)
 
     def follow(self) -> ReplayWindow:
-        """As `accept` for the next number: what most packets have."""
+        """A fast path of `accept` for the common case, `top_sequence` + 1."""
         mask = (1 << self.window_packets) - 1
         return self._moved(self.top_sequence + 1, (self.bitmap << 1 | 1) & mask)
 
@@ -157,8 +157,8 @@ class ReplayWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 @lru_cache(maxsize=256)
 def _ring(bitmap: int, turn: int, width: int) -> tuple[int, ...]:
-    """Most windows have no gaps, and so there are few different ones."""
-    # The bit of age 0 comes to stand at width - 1, that of age 1 below it, ...
+    """Convert a bitmap to the kernel's ring. Cached, because most windows have no gaps and so look alike."""
+    # Reverse the bits, so that the newest packet is at bit width - 1, then rotate by `turn`.
     turned = int(f"{bitmap:0{width}b}"[::-1], 2) << turn
     ring = (turned | turned >> width) & (1 << width) - 1
     return tuple(ring >> 32 * index & (_U32 - 1) for index in range(-(-width // 32)))
@@ -166,7 +166,7 @@ def _ring(bitmap: int, turn: int, width: int) -> tuple[int, ...]:
 
 @lru_cache(maxsize=256)
 def _bitmap(words: tuple[int, ...], turn: int, width: int) -> int:
-    """Undoes `_ring`."""
+    """The inverse of `_ring`."""
     mask = (1 << width) - 1
     ring = sum(word << 32 * index for index, word in enumerate(words)) & mask
     turned = (ring >> turn | ring << width - turn) & mask

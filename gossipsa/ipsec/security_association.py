@@ -1,8 +1,8 @@
-"""IKE_SAs and CHILD_SAs as gossipsa keeps them: all that is needed to resume a client, no more.
+"""The replicated state of IKE_SAs and CHILD_SAs: what another gateway needs to continue them.
 
-The values are neutral: an IKE daemon's adapter translates from and to its own format. Transforms are IANA
-IKEv2 numbers. Every value travels as a MessagePack array (see wire/codec.py), so that a field may only ever
-be added at the end, with a default.
+The types are independent of the IKE daemon, whose adapter converts them from and to its own format.
+Transforms are IANA IKEv2 numbers. Each type is encoded as a MessagePack array (see wire/codec.py), so a new
+field must be added at the end and have a default.
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ from gossipsa.ipsec.traffic_selector import TrafficSelector
 ADDITIONAL_KEY_EXCHANGES_MAX = 7
 """RFC 9370 section 2.1."""
 IKE_SAS_MAX = 16
-"""IKE_SAs of one client: the current one, and those whose CHILD_SAs live."""
+"""Maximum IKE_SAs per client: the current one, and predecessors whose CHILD_SAs still exist."""
 CHILDREN_MAX = 256
-"""CHILD_SAs of one client, those just rekeyed included."""
+"""Maximum CHILD_SAs per client, including those that were just rekeyed."""
 SELECTORS_MAX = 255
-"""RFC 7296 section 3.13: their number has 8 bits."""
+"""RFC 7296 section 3.13: the Number of TSs field has 8 bits."""
 ADDRESSES_MAX = 64
 IDENTITY_BYTES_MAX = 4_096
 NAME_CHARACTERS_MAX = 255
 WINDOW_WORDS_MAX = 128
 """The longest replay window of the kernel (XFRMA_REPLAY_ESN_MAX), in 32-bit words."""
 MOBILITY_HEADER = 135
-"""IP protocol of what mobile nodes and home agents say to each other (RFC 6275 section 6.1)."""
+"""The IP protocol of Mobile IPv6 signalling between mobile node and home agent (RFC 6275 section 6.1)."""
 MESSAGE_ID_MAX = (1 << 32) - 16
-"""RFC 7296 section 2.2: an IKE_SA ends before its message IDs do. Leaves room to try the next ones."""
+"""Message IDs must not wrap (RFC 7296 section 2.2). The margin leaves room to try the next few IDs."""
 
 IkeSpi = Annotated[bytes, Meta(min_length=IKE_SPI_BYTES, max_length=IKE_SPI_BYTES)]
 MessageId = Annotated[int, Meta(ge=0, le=MESSAGE_ID_MAX)]
@@ -156,10 +156,10 @@ class ChildSa(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=Fal
 
 
 def ends_of(child: ChildSa, ike_sa: IkeSa) -> tuple[IpAddress, IpAddress]:
-    """Where the SAs of a CHILD_SA lead: our end, and the client's.
+    """Return the local and the remote address of a CHILD_SA's ESP SAs.
 
-    That is where the IKE daemons are, but for a mobile node (RFC 4877 section 4.2): what protects its binding
-    updates leads to its home address, wherever it is. The selectors name both ends.
+    These are the IKE_SA's addresses, except for a mobile node (RFC 4877 section 4.2). The SA for its binding
+    updates ends at its home address wherever the node is, so both addresses come from the traffic selectors.
     """
     if is_of_mobile_node(child):
         return child.local_selectors[0].start, child.remote_selectors[0].start
@@ -167,7 +167,7 @@ def ends_of(child: ChildSa, ike_sa: IkeSa) -> tuple[IpAddress, IpAddress]:
 
 
 def is_of_mobile_node(child: ChildSa) -> bool:
-    """True if a CHILD_SA protects what a mobile node and its home agent say about bindings."""
+    """Return True if a CHILD_SA protects the binding updates between a mobile node and its home agent."""
     if child.mode is not IpsecMode.TRANSPORT or not child.local_selectors or not child.remote_selectors:
         return False
     local, remote = child.local_selectors[0], child.remote_selectors[0]
@@ -200,7 +200,7 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
 
     @property
     def is_bare(self) -> bool:
-        """True if no CHILD_SA is known. Of a client that was found without its record, rekeys tell them."""
+        """True if no CHILD_SA is known, as for a client adopted without its record until it rekeys them."""
         return not self.children and not self.uncarried
 
     @property
@@ -209,13 +209,13 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
         return self.ike_sas[-1]
 
     def shares_ike_sa(self, other: ClientState) -> bool:
-        """True for two views of one connection, whatever was rekeyed between them."""
+        """Return True if both states have an IKE_SA in common, and so describe the same connection."""
         return not {ike_sa.spis for ike_sa in self.ike_sas}.isdisjoint(
             ike_sa.spis for ike_sa in other.ike_sas
         )
 
     def with_message_ids(self, *, initiator: int, responder: int) -> ClientState:
-        """The state with other message IDs of the current IKE_SA."""
+        """Return the state with these message IDs in the current IKE_SA."""
         current = self.ike_sas[-1]
         if (current.message_id_initiator, current.message_id_responder) == (initiator, responder):
             return self

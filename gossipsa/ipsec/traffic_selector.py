@@ -27,9 +27,9 @@ class TrafficSelectorDecodeError(PeerError):
 
 
 class TrafficSelectorError(CallerError, ValueError):
-    """A traffic selector, or a list of them, that cannot exist.
+    """A traffic selector, or a list of them, is invalid.
 
-    A ValueError too: so the codec of the mesh refuses it as it refuses any other impossible value.
+    It is also a ValueError, so that the mesh codec rejects it like any other invalid value.
     """
 
 

@@ -1,7 +1,7 @@
-"""Numbers of the encryption and integrity transforms that IKEv2 negotiates, for itself and for ESP.
+"""The IKEv2 numbers of encryption and integrity transforms, for both IKE and ESP.
 
-Source: IANA registry "Internet Key Exchange Version 2 (IKEv2) Parameters", transform types 1 and 3.
-Values that travel stay plain integers, so that an unknown number is data and never an exception.
+Source: IANA registry "Internet Key Exchange Version 2 (IKEv2) Parameters", transform types 1 and 3. Fields in
+messages are plain integers, so an unknown number raises no exception.
 """
 
 from __future__ import annotations
