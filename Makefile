@@ -4,7 +4,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 
-.PHONY: demo playground test lab endurance browser bench deb lint sim campaign fuzz model clean
+.PHONY: demo playground test lab endurance browser bench deb lint reference sim campaign fuzz model clean
 
 demo: $(STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
@@ -56,6 +56,10 @@ lint: $(STAMP)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+
+# Regenerates docs/reference from the code. A test fails while the pages are out of date.
+reference: $(STAMP)
+	$(BIN)/python -m tools.reference
 
 clean:
 	rm -rf $(VENV) out build *.egg-info

@@ -52,7 +52,7 @@ def test_renaming_a_connection_everywhere_is_noticed_while_its_client_lives(find
 
 
 def test_the_operator_is_told_in_few_words(findings: Findings) -> None:
-    assert "3 clients cannot fail over: " in findings["summary"], findings["summary"]
+    assert "3 clients are unprotected: " in findings["summary"], findings["summary"]
     assert 'gossipsa_immovable_clients{reason="too-long"} 1\n' in findings["metrics"]
     assert len(findings["immovable_events"]) <= 4
 
