@@ -18,7 +18,7 @@ def widen(prefix: Prefix, length: int) -> Prefix:
 
 
 def cover(prefixes: Iterable[Prefix], *, at_most: int) -> frozenset[Prefix]:
-    """Return at most so many prefixes per address family that contain the given ones.
+    """Return up to `at_most` prefixes per address family that contain the given ones.
 
     The result is exact if it fits. Otherwise the closest neighbours are merged first, so it contains
     addresses that were not given. Networks that cannot be merged into SHORTEST_LENGTH are left out once the

@@ -29,7 +29,7 @@ class _Question:
 
 
 class Exchange:
-    """Both directions of the exchange."""
+    """Tracks this gateway's subscriptions and its subscribers."""
 
     def __init__(self) -> None:
         self._questions: dict[Subscription, _Question] = {}

@@ -39,7 +39,7 @@ def encode_answer(home: GatewayName, networks: Iterable[Prefix]) -> bytes:
 
 
 def decode_answer(data: bytes) -> tuple[GatewayName, list[Prefix]]:
-    """Undo `encode_answer`. Raises ValueError."""
+    """Decode the result of `encode_answer`. Raises ValueError."""
     try:
         answer = msgspec.json.decode(data, type=_Answer)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -59,7 +59,7 @@ def encode_saved(homes: Mapping[GatewayName, HomeNetworks], *, served_in: str) -
 
 
 def decode_saved(data: bytes) -> tuple[dict[GatewayName, HomeNetworks], str]:
-    """Undo `encode_saved`. Raises ValueError."""
+    """Decode the state file. Raises ValueError."""
     try:
         saved = msgspec.json.decode(data, type=_Saved)
     except (msgspec.DecodeError, RecursionError) as error:

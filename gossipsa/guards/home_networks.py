@@ -33,12 +33,12 @@ class HomeNetworks:
         self._lengths: set[int] = set()
 
     def covers(self, network: Prefix) -> bool:
-        """Tell whether all addresses of a network are known."""
+        """True if all addresses of a network are already known."""
         wider = (widen(network, length) for length in self._lengths if length <= network.length)
         return any(each in self.seen or each in (self.published or ()) for each in wider)
 
     def publishes(self, network: Prefix) -> bool:
-        """Tell whether a network lies within the published ones."""
+        """True if a network lies within the published ones."""
         wider = (widen(network, length) for length in self._lengths if length <= network.length)
         return any(each in (self.published or ()) for each in wider)
 

@@ -74,7 +74,7 @@ class _Marks:
     open_segments: set[int] = field(default_factory=set)
 
     def with_pools(self, connections: Iterable[str]) -> list[str]:
-        """Those of the connections that may have a pool."""
+        """Return the connections that may have a pool, sorted."""
         return sorted(set(connections) - self.files.without_pools)
 
 
