@@ -80,7 +80,7 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
         "--tickets", action="store_true", help="clients hold their own state, and gateways few copies or none"
     )
     parser.add_argument(
-        "--without", metavar="LINE", help="leave out a line of the core: does a seed miss it?"
+        "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
     )
     parser.set_defaults(run=_run_campaign)
 
@@ -96,7 +96,7 @@ def _add_kept(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="these schedules, not all")
     parser.add_argument("--aim", action="store_true", help="give another seed to those that miss a mark")
     parser.add_argument(
-        "--without", metavar="LINE", help="leave out a line of the core: which of them needs it?"
+        "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
     )
     parser.set_defaults(run=_run_kept)
 

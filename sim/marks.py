@@ -1,11 +1,16 @@
-"""Marks: lines of the core that a run must come to, or nobody can say that it tested them.
+"""Marks: named places in the core that a kept schedule must reach.
 
-A schedule is a seed and times, and any change of the core can move its moment away. So it names what it is
-kept for: a piece of text that is in one line of the core, such as `client-astray` or
-`handover.left_by(sender)`. The line of a condition stands for what the condition guards. Or it names an
-entry of the table of states, such as `recalling + disowned`.
+A schedule is only a seed and a list of faults, so any change to the core can make it miss the situation
+that it was kept for. Each schedule therefore lists its marks, and its test fails if it misses one.
 
-A line can be left out, too: a rule that no schedule misses may be superfluous.
+A mark is a comment above a line of the core:
+
+    # mark: client-astray
+
+Above a condition, it stands for the branch that the condition guards. An entry of the failover state table,
+such as `recalling + disowned`, is a mark too. The comments cost nothing in production: the simulator
+recompiles the marked functions with a probe. It can also leave a marked statement out, to show what the
+statement is for.
 """
 
 from __future__ import annotations
@@ -27,21 +32,7 @@ from gossipsa.takeover.states import TRANSITIONS, Event
 from sim.mutations.mutation import patched
 
 _ROOT = Path(gossipsa.__file__).parent
-_FOLDERS = (
-    "core",
-    "takeover",
-    "calls",
-    "message_ids",
-    "moves",
-    "restart",
-    "leases",
-    "movability",
-    "replication",
-    "addresses",
-    "tickets",
-    "swim",
-    "mesh",
-)
+_PREFIX = "# mark: "
 _NOTE = "_reached_by_a_run"
 _ENTRIES = {
     f"{state.value} + {event.value}": (state, event) for state, row in TRANSITIONS.items() for event in row
@@ -49,7 +40,7 @@ _ENTRIES = {
 
 
 class MarkError(Exception):
-    """A mark names no line of the core, or more than one."""
+    """A mark is missing from the core, defined twice, or outside a function."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,25 +52,23 @@ class _Line:
 
 
 @cache
-def _lines() -> dict[str, tuple[_Line, ...]]:
-    """Every line of the core, by its text."""
-    found: dict[str, list[_Line]] = {}
-    for folder in _FOLDERS:
-        for path in sorted((_ROOT / folder).glob("*.py")):
-            for number, text in enumerate(path.read_text().splitlines(), start=1):
-                found.setdefault(text.strip(), []).append(_Line(path, number))
-    return {text: tuple(lines) for text, lines in found.items()}
+def marked_lines() -> dict[str, _Line]:
+    """Return the line of each mark in the source. Raises MarkError if two marks have one name."""
+    found: dict[str, _Line] = {}
+    for path in sorted(_ROOT.rglob("*.py")):
+        for number, text in enumerate(map(str.strip, path.read_text().splitlines()), start=1):
+            if text.startswith(_PREFIX):
+                name, line = text.removeprefix(_PREFIX), _Line(path, number + 1)
+                if found.setdefault(name, line) != line:
+                    raise MarkError(f"mark {name!r} is in both {found[name].path} and {path}; rename one")
+    return found
 
 
 def _find(mark: str) -> _Line:
-    found = [line for text, lines in _lines().items() if mark in text for line in lines]
-    if len(found) == 1:
-        return found[0]
-    if found:
-        places = ", ".join(f"{line.path.name}:{line.number}" for line in found)
-        raise MarkError(f"{mark!r} is in {len(found)} lines ({places}): name more of the one that is meant")
-    nearest = difflib.get_close_matches(mark, _lines(), n=1, cutoff=0.0)
-    raise MarkError(f"{mark!r} is in no line of the core any more; the nearest one is {nearest[0]!r}")
+    if mark not in marked_lines():
+        (nearest,) = difflib.get_close_matches(mark, marked_lines(), n=1, cutoff=0.0)
+        raise MarkError(f"the core has no comment `{_PREFIX}{mark}`; the most similar mark is {nearest!r}")
+    return marked_lines()[mark]
 
 
 @contextmanager

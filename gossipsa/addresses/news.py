@@ -47,6 +47,7 @@ class AddressNews(Part):
             # What was lost on its way would never be said again, and two might hold an address for good.
             self._turn = (self._turn + 1) % len(live)
             self.tell(live[self._turn])
+        # mark: standby-list-changed
         if self._takers.has_changed(known.address for known in self._known.held()):
             self.changed()
 
@@ -79,6 +80,7 @@ class AddressNews(Part):
         for name in self._rivals_awaiting_answers():
             until_ns = waiting.get(name, now_ns + _ANSWER_NS)
             if name in self._to_tell and now_ns < until_ns:
+                # mark: address-failback-postponed
                 self._postponed_ns[name] = until_ns
         names = [name for name in self._to_tell if name not in self._postponed_ns]
         self._to_tell = dict.fromkeys(self._postponed_ns)

@@ -60,6 +60,7 @@ class AddressPlaces(Part):
             return False
         known = self._known[address]
         return not any(
+            # mark: address-has-two-holders
             self._peers.is_live(name) or self._now_ns - known.heard_ns[name] < _CONTESTED_NS
             for name in known.claims
         )

@@ -394,6 +394,7 @@ class ServiceAddresses(Part):
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
         loser = self._peers.holder(name) if (name := former or known.passed_to) is not None else None
         if loser is not None:
+            # mark: address-regained-after-conflict
             self._regained[known.address] = loser
         self._succession.forget(known)
         self._news.changed()
@@ -404,6 +405,7 @@ class ServiceAddresses(Part):
         wait_ns = _TAKING_NS
         if event is Event.FAILED:
             # One that nobody holds has no next taker.
+            # mark: unheld-address-retried
             wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
         elif event is Event.LEFT:
             self._partings.begin(known.address, now_ns=now_ns)
@@ -496,6 +498,7 @@ class ServiceAddresses(Part):
         elif known.state is State.HELD and self._clients.has_any(known.address) and not claim.used:
             # It was taken from us, and our clients have stayed.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
+            # mark: address-regained
             self._regained[known.address] = sender
             known.epoch = Epoch.above(claim.epoch.counter, self._me.boot)
             self._news.changed()
@@ -536,6 +539,7 @@ class ServiceAddresses(Part):
 
     def _review(self, now_ns: int) -> None:
         self.paths.review()
+        # mark: pending-releases-reviewed
         self._partings.review(now_ns=now_ns)
         self._news.review()
         for known in self._known.held():
@@ -546,6 +550,7 @@ class ServiceAddresses(Part):
                 if known.state is State.ELSEWHERE and not any(map(self._peers.is_live, known.claims)):
                     self._want(known, now_ns)
             for known in self._known:
+                # mark: address-left-to-next-standby
                 if known.state is State.ELSEWHERE and self._is_left_to_us(known, now_ns):
                     self._want(known, now_ns)
 

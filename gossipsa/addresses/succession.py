@@ -71,6 +71,7 @@ class Succession(Part):
         for known in [self._known[each] for each in self._watched]:
             if known.doubted == name and known.liveness is not None:
                 known.liveness.hear_answer(address, now_ns=now_ns)
+                # mark: address-already-answers
                 if known.state is State.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
                     # Perhaps a taker that we do not hear was quicker.
                     self._outbox.report(

@@ -141,6 +141,7 @@ class Redirect:
         self._first = min(self._message_ids)
         # An IKE daemon that is dead, or has gone on above ours, does not repeat its last request.
         self._lost = range(max(0, self._first - lost_max), self._first)
+        # mark: lost-message-ids-resent
         self._message_ids += tuple(reversed(self._lost))
         self._addresses = tuple(map(additional_address, further_addresses)) or (no_additional_addresses(),)
         self._sendings_a_message_id = 1 if is_old else settings.redirect_sendings_a_message_id
@@ -232,6 +233,7 @@ class Redirect:
     def requests_left(self) -> tuple[bytes, ...]:
         """Those that the client may be yet to take, in the order in which it takes them."""
         left = self.message_ids_left()
+        # mark: lost-requests-offered
         lost = [each for each in self._lost if each >= self.next_message_id] if left else []
         return tuple(map(self._request, (*lost, *left)))
 
@@ -256,6 +258,7 @@ class Redirect:
         # repeats its last answer has yet to take the next request: that one it answers anew. With the cookie
         # of another gateway it was that one's request which the client took meanwhile.
         cookie = _cookie_in(message)
+        # mark: foreign-cookie-ignored
         if cookie != self._cookie and (cookie is not None or self._plain_answer != message.message_id - 1):
             self._plain_answer = message.message_id
             self._expect(message.message_id + 1)

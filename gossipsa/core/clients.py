@@ -322,6 +322,7 @@ class Clients:
                     if is_new:
                         self._ike_windows.found(ours, now_ns=now_ns)
                         for taker in self._adoption.callers_of(ours, now_ns=now_ns):
+                            # mark: found-client-reclaimed
                             self._calls_back.left_to_us(client, taker, now_ns=now_ns)
                     self._ike_windows.changed(ours, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
@@ -360,6 +361,7 @@ class Clients:
                 if (ours := self._cases.ours(client)) is not None:
                     self._connections.route_generations.raise_to(ours, generation)
             case inputs.ClientRestored(client=client):
+                # mark: client-restored
                 self._outbox.report("client-restored", client=client)
                 self._has_from_record(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
@@ -371,9 +373,11 @@ class Clients:
                     self._outbox.report("client-failed", client=client, detail=reason)
                 self._removals.removed(client, ())
                 if event.counters:
+                    # mark: counters-kept-after-failed-install
                     self._store.received_here(client, event.counters)
                 self._calls_back.activated(client, now_ns=now_ns)
                 is_missing = self._coordinator.failed(client, epoch, reason, now_ns=now_ns)
+                # mark: missing-client-released
                 if is_missing:
                     # It has come, and nothing here serves it: a replica can. What was begun here is removed,
                     # now that the takeover is over.
@@ -627,6 +631,7 @@ class Clients:
                 self._calls_back.call_now(ours, now_ns=now_ns)
                 self._used_message_ids.send(ours, now_ns)
         for address in self.service_addresses.take_came():
+            # mark: address-arrival-starts-takeovers
             self._coordinator.address_came(address, now_ns=now_ns)
         for address in self.service_addresses.take_left():
             self._coordinator.address_left(address, now_ns=now_ns)

@@ -77,7 +77,9 @@ class JointRules(Part):
         for client in self._replicator.take_succeeded():
             if (ours := self._cases.ours(client)) is not None:
                 self._announcer.tell_former(client)  # J6
+                # mark: found-client-announced
                 self._newcomers.came(client)
+                # mark: found-client-follows-address
                 if self._told_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
                     self._adoption.lost(client, ours.record.epoch)
 

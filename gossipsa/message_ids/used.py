@@ -42,6 +42,7 @@ class UsedMessageIds(Part):
         ike_sa, message_id = case.ike_sa, redirect.end_message_id
         if ike_sa.message_id_initiator >= message_id:
             return False
+        # mark: reclaim-skips-new-ike-sa
         if ike_sa.spis != redirect.spis:
             # The client has rekeyed since: the new IKE_SA counts from 0.
             return False
@@ -81,6 +82,7 @@ class UsedMessageIds(Part):
         redirect = self.stay_here(case, (first,), earlier)
         if redirect is not None:
             # What our IKE daemon has asked above those that are left, it asks anew above ours.
+            # mark: outstanding-requests-offered-again
             redirect.lead_to(max(known + (known > left.stop), first + RESERVED))
             self.skip(case, redirect)
         return redirect
@@ -110,6 +112,7 @@ class UsedMessageIds(Part):
         known = ike_sa.message_id_initiator
         if first is None or first.spis != ike_sa.spis or first.message_id >= known:
             return
+        # mark: new-instance-skips-message-ids
         if known > first.message_id + RESERVED:
             # The last one may be a request of the IKE daemon's own, which must not hear the answer to one of
             # ours. If it is not, the next one of the IKE daemon goes unanswered, and it is made up for then.
@@ -119,6 +122,7 @@ class UsedMessageIds(Part):
             self.fill(case, range(first.message_id, known - 1), now_ns=now_ns)
         elif (redirect := self.stay_here(case, (first.message_id,), was_called=True)) is not None:
             # First the IKE daemon gets the time to say that it has asked something above these.
+            # mark: untaken-requests-resent
             redirect.lead_to(known)
             case.behind = Behind(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
             self.send(case, now_ns)
@@ -219,7 +223,9 @@ class UsedMessageIds(Part):
             behind.is_untold = False
             if ike_sa.spis == redirect.spis and ike_sa.message_id_initiator <= redirect.end_message_id:
                 self._tell(case, redirect)
+                # mark: ike-daemon-told-of-skipped-ids
                 behind.told_ns = now_ns + _TELLING_NS
+        # mark: request-waits-for-ike-daemon
         if now_ns < behind.told_ns:
             self._deadlines.set(Due.UNTAKEN, case, behind.told_ns)
             return
@@ -229,6 +235,7 @@ class UsedMessageIds(Part):
             self.resume(case)
             self._replicator.note_untaken(case.client, None)
             return
+        # mark: reclaim-sends-path-probes
         tests = redirect.way_tests()
         for effect in redirect.as_effects(requests if tests is None else tests):
             self._outbox.do(effect)
@@ -253,6 +260,7 @@ def _lost_max(case: Case) -> int:
         # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
         return LEFT_OUT_MAX
     # An earlier boot may have died before its replicas heard what it had left out.
+    # mark: skipped-ids-after-second-restart
     return 1 if case.installed.found_ns is None else RESERVED + 1
 
 

@@ -60,6 +60,7 @@ class IkeWindows(Part):
 
     def restoring(self, case: Case, ike_sa: IkeSa) -> None:
         """The IKE daemon, started anew, is given a client. What the one before it asked last may be lost."""
+        # mark: last-request-may-be-missed
         if ike_sa.message_id_initiator:
             case.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator)
 
@@ -84,6 +85,7 @@ class IkeWindows(Part):
             expected=ike_sa.message_id_responder,
             is_found=is_found,
         )
+        # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare:
             self._ask_again(case)
 
@@ -93,6 +95,7 @@ class IkeWindows(Part):
         if window is None and expected_when_found(case) is not None:
             # An earlier boot may have known of a request that the client has missed.
             window = _begin(case, now_ns)
+            # mark: unanswered-request-recovered
             window.first_asked = case.ike_sa.message_id_initiator or None
         if window is not None:
             window.told_ns = now_ns + _ASKING_NS
@@ -107,6 +110,7 @@ class IkeWindows(Part):
         ike_sa = case.ike_sa
         if window.is_found and not case.record.state.is_bare:
             window.first_asked = None
+        # mark: client-ahead-again
         if window.taken_below(ike_sa.message_id_responder):
             self._ask_again(case)
         if (
@@ -123,6 +127,7 @@ class IkeWindows(Part):
         client, state = case.client, case.record.state
         if state.is_bare:
             # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
+            # mark: postponed-rekey-repeated
             self._outbox.do(RekeyUnknownChildren(client=client))
         if refuses_child_rekeys(state.ike_sa):
             return
@@ -143,6 +148,7 @@ class IkeWindows(Part):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _ASKING_NS)
         elif window is not None and window.made_up_ns is not None:
             is_overdue = now_ns >= window.made_up_ns + _ANSWER_NS and not case.is_contested
+            # mark: recent-request-overdue
             if is_overdue and is_recent_request(header, data, ike_sa):
                 window.made_up_ns = None
                 self._used_message_ids.leap(case, now_ns=now_ns)
@@ -150,7 +156,9 @@ class IkeWindows(Part):
     def hear_from(self, case: Case, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> None:
         """It is where its requests come from (RFC 7296 section 2.23)."""
         if source != case.remote and is_recent_request(header, data, case.ike_sa):
+            # mark: client-heard-at-new-address
             case.note_heard_at(source)
+            # mark: outstanding-requests-follow-client
             self._used_message_ids.begin_again(case, now_ns=now_ns)
 
     def _hear_answer(self, case: Case, window: IkeWindow, message_id: int, now_ns: int) -> None:
@@ -168,12 +176,14 @@ class IkeWindows(Part):
         window = case.window
         if window is None or window.first_asked is None:
             return
+        # mark: found-client-contested
         if (window.is_found and case.is_contested) or (window.left_out is not None and case.in_move):
             # It would come back for what we send, from a gateway that serves it, or is about to.
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
             return
         if window.is_found:
             asked = case.ike_sa.message_id_initiator - 1
+            # mark: skipped-requests-recovered
             lost = range(max(0, asked - LEFT_OUT_MAX), asked)
             window.made_up_ns = now_ns
         elif window.left_out is None:
@@ -185,6 +195,7 @@ class IkeWindows(Part):
             return
         window.first_asked = window.left_out = None
         if lost:
+            # mark: lost-requests-filled
             self._used_message_ids.fill(case, lost, is_first_known=True, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
@@ -195,11 +206,14 @@ class IkeWindows(Part):
             client, window = case.client, case.window
             if window is None or window.ignored is None or not _is_ignored(case, window.ignored):
                 continue
+            # mark: ignored-request-postponed
             if _may_be_answered(case) or now_ns < window.told_ns:
                 self._deadlines.set(Due.IGNORED, case, now_ns + _ASKING_NS)
                 continue
             is_repeated = window.ignored < case.ike_sa.message_id_responder
+            # mark: client-ahead-reported
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
+            # mark: ignored-request-expected
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
 
 
@@ -224,6 +238,7 @@ def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
     if is_same and ahead in (RESERVED, RESERVED + 1) and case.behind is None and case.in_move is None:
         window = case.window or _begin(case, now_ns)
         if window.first_asked is None:
+            # mark: unreplicated-skipped-ids
             window.left_out, window.first_asked = by_record.message_id, by_record.message_id + RESERVED
 
 

@@ -54,6 +54,7 @@ class CalledOwners:
             self._told_ns[name] = now_ns
             self._earlier = {owner: None for owner in self._earlier if owner.gateway != name}
             self._remember()
+        # mark: redirect-reported-again
         elif name in self._to_tell_again:
             del self._to_tell_again[name]
         else:
@@ -70,6 +71,7 @@ class CalledOwners:
         """It has forgotten what it was told of its clients."""
         told_ns = self._told_ns.pop(name, None)
         if told_ns is not None and now_ns - told_ns < _CALLING_BACK_NS:
+            # mark: restarted-owner-told-again
             self._to_tell_again[name] = None
         self.gateway_alive(name, now_ns=now_ns)
 

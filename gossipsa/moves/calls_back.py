@@ -73,6 +73,7 @@ class CallsBack(Part):
                 case.client,
                 sender,
                 next_message_id=answer.next_message_id,
+                # mark: ignored-client-may-be-reclaimed
                 was_told=answer.remote is None,
                 now_ns=now_ns,
             )
@@ -84,6 +85,7 @@ class CallsBack(Part):
         case = self._cases.open(client)
         self._end_call(case, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
+        # mark: reclaim-before-rekey
         if case.is_ours and self._is_heard_anyway(case):
             self._hurry(case)
 
@@ -91,6 +93,7 @@ class CallsBack(Part):
         """It failed, left, or began anew: it will never say how its calls ended."""
         for case in self._cases:
             call = case.open_call
+            # mark: redirecting-gateway-lost
             if call is not None and call.taker.gateway == name:
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
 
@@ -101,6 +104,7 @@ class CallsBack(Part):
 
     def _call_if_asked(self, former: Holder, client: ClientId, now_ns: int) -> None:
         case = self._cases.ours(client)
+        # mark: former-owner-may-have-reclaimed
         if case is not None and case.is_asked and former.gateway in case.record.former_owners:
             self.left_to_us(client, former, now_ns=now_ns)
 
@@ -128,10 +132,12 @@ class CallsBack(Part):
             self._cases.note_changed(case)
             if call is None or not case.is_ours or self._is_here(case, call):
                 continue
+            # mark: reclaim-waits-for-conflict
             if case.state is not State.OURS or case.is_contested:
                 # Its word decides between us and a rival that has it, and may hear it.
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
+            # mark: redirect-by-other-gateway-noted
             handover = Handover(call.taker, next_message_id=call.next_message_id)
             self._cases.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
@@ -143,8 +149,10 @@ class CallsBack(Part):
             self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
         elif call.was_told and call.taker != known.taker:
             # That the client was heard since the first call says nothing of this one.
+            # mark: second-redirect-raises-message-id
             next_message_id = max(call.next_message_id, known.next_message_id)
             case.ended_call = msgspec.structs.replace(call, next_message_id=next_message_id)
+        # mark: redirect-confirmed-later
         elif known.was_told and not call.was_told:
             # It was told to come, and is heard elsewhere: there is nothing to wait for.
             self._hurry(case)
@@ -175,9 +183,11 @@ class CallsBack(Part):
                 gateway=handover.target.gateway,
                 detail=case.cause.value,
             )
+        # mark: reclaim-after-ike-rekey
         if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
             # The client has rekeyed since: nothing was left out on this IKE_SA.
             handover.reserved = None
+        # mark: old-ike-sa-message-id-ignored
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway may speak of the IKE_SA before this one.
             handover.next_message_id = 0
@@ -191,6 +201,7 @@ class CallsBack(Part):
                 message_ids, end = left, earlier.end_message_id
             else:
                 # What our IKE daemon has asked above those, the client cannot have taken.
+                # mark: reclaim-covers-outstanding-requests
                 asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
                 message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
         handover.redirect = self._used_message_ids.stay_here(
@@ -206,6 +217,7 @@ class CallsBack(Part):
     def _send_redirect(self, case: Case, now_ns: int) -> None:
         handover = case.handover
         assert handover.redirect is not None
+        # mark: reclaim-follows-client
         handover.redirect.remote = case.remote
         sending = handover.redirect.next_sending()
         if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
@@ -261,6 +273,7 @@ class CallsBack(Part):
         if cause is not Event.CANCELLED:
             case.whereabouts.stayed_ns = now_ns
         if redirect is not None:
+            # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
                 # Else it was not looked for under the message IDs that another gateway's call leaves.
                 case.whereabouts.called_ns = now_ns
@@ -269,6 +282,7 @@ class CallsBack(Part):
                 target = handover.target
                 other = rival or Rival(target.gateway, Epoch(case.record.epoch.counter + 1, target.boot))
                 self._conflicts.overtake(case, other, last_redirect=redirect.answered, now_ns=now_ns)
+                # mark: answer-before-reclaim
                 was_left_to_us = case.ended_call is not None
                 if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
                     # It may have obeyed another gateway under these keys: its answer ends all calls back.
@@ -284,6 +298,7 @@ class CallsBack(Part):
     def answered_late(self, case: Case, *, now_ns: int) -> None:
         """A client that was called back in vain has heard it after all. Its record says so to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
+        # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
 
 

@@ -115,6 +115,7 @@ class Handovers(Part):
             case = self._cases.open(answer.client)
             handover = case.in_move
             if case.is_ours and answer.remote is not None:
+                # mark: client-roamed-during-reclaim
                 case.note_heard_at(answer.remote)
             if handover is not None and answer.outcome is OfferOutcome.GAVE_UP:
                 handover.left_by(sender)
@@ -173,6 +174,7 @@ class Handovers(Part):
         handover = case.handover
         if now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
             self._lose_target(case, now_ns)
+        # mark: unoffered-move-expires
         elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
             self._cases.fire(case, Event.REFUSED, now_ns=now_ns)
         else:

@@ -51,6 +51,7 @@ class StrayClients(Part):
             or self._claim_if_served(record)
         ):
             return
+        # mark: client-astray
         self._outbox.report("client-astray", client=record.client, gateway=record.owner)
         answer = OfferAnswer(
             client=record.client,

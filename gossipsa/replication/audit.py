@@ -176,6 +176,7 @@ class Auditor:
         released = []
         for version in message.versions:
             if self._replicator.is_released(version.client):
+                # mark: release-repeated
                 released.append(version)
             else:
                 self._differing += self._replicator.drop_if_superfluous(sender, version)

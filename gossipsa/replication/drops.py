@@ -185,7 +185,9 @@ class Drops:
             for version in self._versions[gateway].values()
             if now_ns - released.get(version.client, now_ns) >= _LEFT_NS
         )
+        # mark: released-client-left-to-copy
         if left:
+            # mark: release-reminder-sent
             self._reminded_ns[gateway] = now_ns
         for version in left:
             if now_ns - released[version.client] >= _REMINDED_NS:

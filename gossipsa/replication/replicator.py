@@ -188,6 +188,7 @@ class Replicator:
     def invite(self, client: ClientId, holder: Holder) -> None:
         """Keeps a copy of an owned client at a live gateway more than its shard says, as the last taker."""
         owned = self._owned.get(client)
+        # mark: failback-target-invited
         if owned is not None and self._guests.get(client) != holder:
             self._guests[client] = holder
             self._place_one(owned, {*owned.copies, *self.replicas_of(client)})
@@ -369,6 +370,7 @@ class Replicator:
         for key in owned.record.keys:
             key_id = (client, key.outbound_spi, key.creator)
             if successor is not None and key.creator == self._me and key.ceiling <= CREATOR_CEILING:
+                # mark: creator-keeps-unused-lanes
                 self._ledger.keep_unused(key_id)
             else:
                 self._ledger.burn(key_id)
@@ -575,6 +577,7 @@ class Replicator:
             if copy is not None and (sequence := max(copy.sent, copy.acknowledged)):
                 yield RecordVersion(client=client, epoch=owned.record.epoch, sequence=sequence)
 
+    # mark: missing-copy-resent
     def send_again(self, holder: Holder, clients: Iterable[ClientId]) -> None:
         """A replica lacks these, or has them in other versions, whatever it acknowledged."""
         for client in clients:
@@ -644,6 +647,7 @@ class Replicator:
     def gateway_restarted(self, gateway: GatewayName, boot: BootId) -> None:
         """What it kept is gone, unless it was only thought to be an earlier boot for a while, or is so now:
         it is still told what to drop."""
+        # mark: departed-instance-copy-dropped
         if Holder(gateway, boot) in self._departed:
             return
         lost = (*self._lost.get(gateway, ()), *self._drops.clients_at(gateway))

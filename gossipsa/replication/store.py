@@ -112,6 +112,7 @@ class RecordStore:
             keys: the peer's, if they are at hand.
         """
         # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
+        # mark: site-matched-by-ike-sa
         same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
         found = dict.fromkeys(self._peers.with_any(keys or peer_keys(record.state)) + same)
         found.pop(record.client, None)

@@ -244,6 +244,7 @@ class Adoption(Part):
         found = [case.client for case in self._cases.all_ours() if _was_found(case)]
         for caller, lost in callers.items():
             if not lost and now_ns < self._finding_until_ns:
+                # mark: redirects-of-any-client-noted
                 self._callers_of_any[caller] = None
             for client in lost or found:
                 yield caller, client
@@ -275,7 +276,9 @@ class Adoption(Part):
 
     def release_if_lost(self, case: Case) -> None:
         """A client that nothing here serves, if there is a copy by now."""
+        # mark: release-after-first-copy
         if case.installed.is_lost and case.owned.acknowledged_by():
+            # mark: lost-client-released
             self._release([self._cases.disown(case, is_released=True)])
 
     def take_released_at(self) -> dict[IpAddress, tuple[Holder, ...]]:
@@ -291,6 +294,7 @@ class Adoption(Part):
         record, taken = case.record, case.whereabouts.taken
         if taken is not None and self._peers.is_alive(taken.owner):
             # One that offered it, and has not heard that it came, would wait for that.
+            # mark: client-left-to-former-owner
             self._notices.leave_to(taken, taken.owner)
         self._cases.disown(case)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
@@ -332,9 +336,11 @@ class Adoption(Part):
             if any(case.installed.found_ns is None for case in served):
                 # The IKE daemon told of the client before its record came, and so it became a new one; or it
                 # has connected anew.
+                # mark: old-record-dropped-everywhere
                 self._drop_everywhere(record)
                 for case in served:
                     if case.record.state.shares_ike_sa(record.state):
+                        # mark: former-client-id-remembered
                         self._present_ids[record.client] = case.client
                 if len(self._present_ids) > REMEMBERED_MAX:
                     del self._present_ids[next(iter(self._present_ids))]
@@ -371,6 +377,7 @@ class Adoption(Part):
         ike_sa = record.state.ike_sa
         case.installed.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
+            # mark: lost-answer-recovered
             case.installed.found_expecting = SentRequest(
                 spis=ike_sa.spis, message_id=ike_sa.message_id_responder
             )
@@ -380,6 +387,7 @@ class Adoption(Part):
             self._used_message_ids.recover(case, now_ns=now_ns)
         else:
             # Its taker has returned it: what that one has yet to send would call the client away from there.
+            # mark: returned-client-not-redirected
             self._replicator.note_untaken(record.client, None)
         if record.is_brought or any(
             key.creator.gateway != self._me.gateway or key.ceiling > CREATOR_CEILING for key in record.keys
@@ -397,6 +405,7 @@ class Adoption(Part):
         """
         for case in tuple(self._connections.served_here(record)):
             known = case.record
+            # mark: adopted-client-deduplicated
             if record.state.shares_ike_sa(known.state):
                 self._own_clients.deleted(known.client)
                 keys = {key.outbound_spi: key for key in (*known.keys, *record.keys)}
@@ -431,6 +440,7 @@ class Adoption(Part):
         for record in records:
             self._outbox.report("client-released", client=record.client)
             if not self._is_accounted_for(record.client):
+                # mark: recovered-record-released
                 self._removals.release(record)
             # Who returned a record may be no replica any more, and would wait for us for ever.
             holders = dict.fromkeys(self._holders(record))

@@ -221,6 +221,7 @@ class LocalHealth(msgspec.Struct, kw_only=True):
         timeout that starts afterwards.
         """
         since_ns = 0 if self.looked_ns is None else min(now_ns - self.looked_ns, MEMORY_NS)
+        # mark: stall-bounded-for-streams
         self.late_ns += (min(late_ns, MEMORY_NS) - self.late_ns) * since_ns // MEMORY_NS
         self.looked_ns = now_ns
         self.patience_ns = max(0, self.late_ns - self.late_allowed_ns)

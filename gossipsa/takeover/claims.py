@@ -180,6 +180,7 @@ class Claims(Part):
             for claim in message.claims
             if self._replicator.is_released(claim.client)
         )
+        # mark: refusing-replica-told-of-release
         for holder in self._replicator.holders() if released else ():
             if holder != sender:
                 self._outbox.send(holder.gateway, ReleaseRecords(versions=released))
@@ -213,6 +214,7 @@ class Claims(Part):
                 # It may have told the claimer that it has nothing of the client, and not know that we wait.
                 self._notices.remind_restarted_owner(record)
                 return Verdict.OWNER_ALIVE, record.epoch
+            # mark: takeover-vetoed-by-probe
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
                 # The claimer knows nothing of this owner, and has not asked its IKE daemon.
                 return Verdict.OWNER_ALIVE, record.epoch

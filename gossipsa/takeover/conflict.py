@@ -122,6 +122,7 @@ class Conflicts(Part):
         While the client has yet to decide between us and another owner, who may have died since, what it said
         before does not count.
         """
+        # mark: owner-keeps-heard-client
         if rival.epoch > case.record.epoch and _is_heard(case, now_ns) and not case.is_contested:
             self.overtake(case, rival, now_ns=now_ns)
         self._announcer.tell(rival.gateway, case.client)
@@ -130,6 +131,7 @@ class Conflicts(Part):
         """Another gateway leaves the client to us."""
         case = self._cases.ours(client)
         contest = case.whereabouts.contest if case is not None else None
+        # mark: rekey-after-rival-yields
         if case is not None and contest is not None and contest.rival.gateway == gateway:
             self._settle(case)
             self._rekeys.replace_keys(case, now_ns=now_ns)
@@ -162,6 +164,7 @@ class Conflicts(Part):
         self._outbox.report("owner-asserted", client=record.client, gateway=rival.gateway)
         if contest is not None and contest.rival.gateway != rival.gateway:
             # One with the same id has a lower epoch than ours now, or comes up again. Others never would.
+            # mark: rival-told-under-its-id
             self._tell_under_its_id(case, contest.rival)
         if rival.connection is not None:
             self._tell_under_its_id(case, rival)
@@ -211,6 +214,7 @@ class Conflicts(Part):
             # It would answer wherever it is, and that would not be its word.
             self._rekeys.cancel(case.client)
             case.whereabouts.contest = Contest(rival, now_ns)
+            # mark: only-one-gateway-yields
             yields_second = rival.is_same and self._me.gateway > rival.gateway
             self._deadlines.set(Due.CONTEST, case, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0))
         elif contest.rival.epoch < rival.epoch:
@@ -243,6 +247,7 @@ def _has_one_ike_sa(case: Case, rival: Rival) -> bool:
     if rival.connection is not None and not rival.is_same:
         return False
     earlier = case.record.state.ike_sas[:-1]
+    # mark: confirmed-updates-compared
     return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
 
 

@@ -80,6 +80,7 @@ class Connections(Part):
         for other in others:
             if other.state.shares_ike_sa(case.record.state) and self._has_living_owner(other):
                 # That copy came before the client was found.
+                # mark: found-client-claimed
                 self._claim(other, case.record)
 
     def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[Case]:
@@ -96,10 +97,12 @@ class Connections(Part):
         self._looked_ns = now_ns
         for client, since_ns in self._takeovers.called_quietly():
             record = self._store.get(client)
+            # mark: several-records-checked
             if record is None or self._had_several(record):
                 continue
             for case in self.served_here(record):
                 is_heard = case.whereabouts.is_heard_since(since_ns + FRESH_NS)
+                # mark: old-connection-forgotten
                 if is_heard and record.client not in case.whereabouts.beside:
                     self._end(record, case.record, now_ns)
                     break
@@ -131,6 +134,7 @@ class Connections(Part):
             self.route_generations.note(record, now_ns=now_ns)
             self._note_networks(record)
         for case in tuple(self.served_here(record)):
+            # mark: same-connection-two-ids
             is_same = record.state.shares_ike_sa(case.record.state)
             if record.client in case.whereabouts.older and not is_same:
                 if known is None or known.epoch != record.epoch:
@@ -149,6 +153,7 @@ class Connections(Part):
         if known is None:
             # New here need not be new: its owner may have had it for long, and placed it anew just now, or
             # be asking in vain whether the client is there still.
+            # mark: newest-connection-judged
             is_newest = not record.counters and record.first_untaken is None
         else:
             is_newest = not predecessors or has_spoken(known.unpack().state, record.state)
@@ -158,6 +163,7 @@ class Connections(Part):
                 continue
             if self._has_living_owner(old):
                 if known is None:
+                    # mark: older-connection-claimed
                     self._claim(old, record)
             elif is_newest and self._is_ended_by(old, record):
                 self._end(old, record, now_ns)
@@ -169,6 +175,7 @@ class Connections(Part):
             return
         case = self._cases.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
         if case is not None:
+            # mark: owner-matched-by-ike-sa
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
             rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
             self._conflicts.meet(case, rival, now_ns=now_ns)
@@ -195,6 +202,7 @@ class Connections(Part):
     def claim_if_served(self, record: ClientRecord) -> bool:
         """True if the client of a record that is kept here is ours under another id: its owner is told."""
         for case in self.served_here(record):
+            # mark: owner-told-of-twin
             if record.client not in case.whereabouts.beside:
                 self._claim(record, case.record)
                 return True
@@ -223,6 +231,7 @@ class Connections(Part):
 
     def _is_ended_by(self, old: ClientRecord, new: ClientRecord) -> bool:
         """Whether a record of a gateway that is not there is needed no more."""
+        # mark: left-owner-record-kept
         if self._peers.has_left(old.owner) and old.state.shares_ike_sa(new.state):
             # Two IKE daemons have it, and the client may well be at that one: its owner finds it by this.
             return False

@@ -87,6 +87,7 @@ class Coordinator(Part):
         keys = [(id(kept.address), id(kept.replicas)) for kept in copies]
         alike = dict(zip(keys, copies, strict=True))
         for key, count in Counter(keys).items():
+            # mark: address-waits-for-copies
             yield alike[key].address, alike[key].replicas, count
 
     def count_states(self) -> Counter[State]:
@@ -121,6 +122,7 @@ class Coordinator(Part):
         """Ends a run of the core: hands out slots, and sends what was gathered."""
         for record in self._cases.take_released():
             if not self._is_leaving:
+                # mark: former-owner-stands-by
                 self.takeovers.stand_by(record, now_ns=now_ns)
         self.takeovers.fill_slots(now_ns=now_ns)
         self._notices.send()
@@ -133,6 +135,7 @@ class Coordinator(Part):
         self._is_leaving = True
         self._dead_gateways.forget_all()
         for case in self._cases.takeovers():
+            # mark: leaving-ends-takeovers
             if case.state is not State.ACTIVATING:
                 self.takeovers.superseded(case.client, None, now_ns=now_ns)
 
@@ -196,6 +199,7 @@ class Coordinator(Part):
         for version in message.versions:
             owned = self._replicator.get(version.client)
             if owned is not None and sender not in owned.copies:
+                # mark: stale-copy-corrected
                 self._announcer.tell(sender.gateway, version.client)
 
     # Service addresses
@@ -220,6 +224,7 @@ class Coordinator(Part):
         """Nobody hears us from there, or ever did: the next taker need not wait for us."""
         for case in self._cases.takeovers():
             redirect = case.attempt.redirect
+            # mark: refused-address-ends-redirects
             if case.state is State.REDIRECTING and redirect and redirect.local.address == address:
                 self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
 
@@ -227,6 +232,7 @@ class Coordinator(Part):
 
     def hear_release(self, sender: Holder, versions: tuple[RecordVersion, ...], *, now_ns: int) -> None:
         """A gateway that started anew holds nothing of these clients: no verdict of death is needed."""
+        # mark: leaving-starts-no-takeover
         if self._is_leaving:
             return
         for version in versions:
@@ -270,6 +276,7 @@ class Coordinator(Part):
         """Begins, or goes on with, a planned move; False if we lack what it needs."""
         case = self._cases.being_taken(offer.client)
         if case is not None:
+            # mark: consented-takeover-checked
             return case.attempt.consented and case.attempt.base == offer.epoch
         record = self._store.get(offer.client)
         if (
@@ -303,6 +310,7 @@ class Coordinator(Part):
     ) -> None:
         """`counters`: the kernel's last numbers of the client's SAs."""
         # It may have obeyed us, unheard or not yet heard: then they count when it is installed again.
+        # mark: counters-kept-after-removal
         self._store.received_here(client, counters)
         case = self._cases.being_taken(client)
         if case is None:
@@ -313,6 +321,7 @@ class Coordinator(Part):
             self._outbox.do(CloseWindow(client=client, state=provisional, counters=counters))
         elif counters and attempt.with_address and self._peers.is_alive(attempt.owner):
             # At its service address we got its packets without any answer of it, and its owner goes on.
+            # mark: standby-counters-sent-to-owner
             update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
             self._notices.close_windows(attempt.owner, update)
         if attempt.epoch == epoch:
@@ -335,6 +344,7 @@ class Coordinator(Part):
         """It has lost the clients that are yet to answer. The kernel has their SAs, and so they may."""
         for case in self._cases.takeovers():
             if case.state is State.REDIRECTING:
+                # mark: lost-by-ike-daemon
                 case.installed.lost_by_ike_daemon = True
 
     # What clients say
@@ -369,5 +379,6 @@ class Coordinator(Part):
         if attempt.redirect is not None:
             attempt.redirect.remote = source
         self._cases.fire(case, Event.CLIENT_SPOKE, now_ns=now_ns)
+        # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
             self.takeovers.call_now(record.state.ike_sa.spis, now_ns=now_ns)

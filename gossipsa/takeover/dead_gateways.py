@@ -285,6 +285,7 @@ class IkeLiveness:
         late_ns = now_ns - self._due_ns if self._due_ns is not None else 0
         if late_ns < 0:
             return ()
+        # mark: clock-jump-delays-takeover
         if late_ns >= _AWAY_NS:
             # As at the beginning: one lost answer is not to decide.
             self._first_unanswered_ns = self._answered_ns = None

@@ -139,6 +139,7 @@ class Installs(Part):
         assert attempt.record is not None
         assert attempt.redirect is not None
         record = attempt.record
+        # mark: newest-children-installed
         if newest.state.children != record.state.children:
             record = self._rekeyed(case, record, newest)
         state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
@@ -148,9 +149,11 @@ class Installs(Part):
                 self._outbox.do(
                     RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
                 )
+            # mark: late-install-failed
             installed.is_late = True
             self._put_in(case, record, state)
 
+    # mark: late-rekey-applied
     def _rekeyed(self, case: Case, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
         """The client rekeyed at its owner while we told it to come: its newest record, if that is of use.
 
@@ -252,6 +255,7 @@ class Removals(Part):
             return
         released, case.installed.released = case.installed.released, None
         self._cases.note_changed(case)
+        # mark: owner-told-of-release
         if owner.epoch < released.epoch:
             # We had taken the client from it, and nobody else is left to say so.
             next_id = released.next_message_id
@@ -259,6 +263,7 @@ class Removals(Part):
         if released.counters is None:
             self._await_numbers(case, owner)
         else:
+            # mark: windows-closed-after-address-move
             self._close_windows(client, owner, released.counters)
 
     def _await_numbers(self, case: Case, successor: Rival) -> None:

@@ -179,6 +179,7 @@ class KeptRecords(Part):
             self._tell_of_owner(sender.gateway, record)
             return False
         if record is not None and record.epoch < ownership.epoch:
+            # mark: superseded-copy-dropped
             self._takeovers.drop_copy(ownership.client, ownership.epoch, by=ownership.owner, now_ns=now_ns)
         return True
 
@@ -204,6 +205,7 @@ class KeptRecords(Part):
             ownership.connection is not None
             and not rival.is_same
             # The peer has both.
+            # mark: site-connections-both-kept
             and self._connections.may_both_live(case, ownership.connection.client)
         ):
             return False

@@ -88,6 +88,7 @@ class LateRekeys(Part):
             return
         probe = self._end(case)
         if case.in_takeover is None:
+            # mark: reinstalled-after-late-rekey
             self._reinstall(case, probe, now_ns)
 
     def _send(self, case: Case, now_ns: int) -> None:

@@ -74,6 +74,7 @@ class Notices:
         next_message_id = 0 if connection is not None else record.state.ike_sa.message_id_initiator
         untaken = record.first_untaken
         if connection is None and untaken is not None and untaken.spis == record.state.ike_sa.spis:
+            # mark: yielding-owner-reports-redirect
             next_message_id = untaken.message_id
         self.tell_owner(owner, known.client, known.epoch, OfferOutcome.GAVE_UP, next_message_id)
 

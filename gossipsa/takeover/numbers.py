@@ -148,6 +148,7 @@ class RaisedCeilings(Part):
         record = case.record
         for key in record.keys:
             above = max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS
+            # mark: lane-exhausted-on-return
             if not self._go_above(case, key.outbound_spi, above, now_ns):
                 # The client may not take lower numbers any more: only a new key has numbers for us.
                 self._outbox.do(
@@ -189,6 +190,7 @@ class RaisedCeilings(Part):
     def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
         children = record.state.children
         child = next((child for child in children if child.outbound_spi == outbound_spi), None)
+        # mark: removed-key-skipped
         if child is None:
             return
         self._outbox.do(

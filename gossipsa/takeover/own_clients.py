@@ -88,6 +88,7 @@ class OwnClients(Part):
             self._leased(case.record)
         if _behind(before.state) != _behind(state):
             self._outbox.do(route_of(case.record))
+            # mark: stale-block-removed
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
                 # An earlier boot may have left a block: only now it is known of what.
                 self._outbox.do(UnblockClient(client=client, state=state))
@@ -166,6 +167,7 @@ class OwnClients(Part):
     def _unblock(self, case: Case) -> None:
         """Keys of which we had no number are replaced, or gone."""
         if case.installed.unusable:
+            # mark: unusable-keys-replaced
             case.installed.unusable = frozenset()
             self._outbox.do(UnblockClient(client=case.client, state=case.record.state))
 

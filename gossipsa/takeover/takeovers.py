@@ -108,8 +108,10 @@ class Takeovers(Part):
         """
         attempt = Attempt.of(record)
         attempt.consented = True
+        # mark: move-without-lanes-declined
         if self._store.is_unfit(record.client) or not self._numbers.choose(attempt, record):
             return False
+        # mark: twin-not-moved-here
         if self._is_served_here(record):
             return False
         case = self._cases.begin_takeover(record.client, attempt, now_ns=now_ns)
@@ -231,11 +233,13 @@ class Takeovers(Part):
             self.call_quietly(case, now_ns=now_ns)
         if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be here only once: see connections.py.
+            # mark: twin-record-noted
             case.twin = record
             self.failed(
                 case, "the client's IKE_SA is already installed here under another client ID", now_ns=now_ns
             )
             return
+        # mark: second-record-already-redirected
         if self._is_called_already(case, record):
             self.failed(
                 case, "the client's IKE_SA is already being taken over under another client ID", now_ns=now_ns
@@ -381,6 +385,7 @@ class Takeovers(Part):
         if attempt.held_until_ns is None:
             attempt.held_until_ns = now_ns + self._settings.hold_ns
         wait_ns = self._settings.hold_retry_ns
+        # mark: refused-address-client-retried
         if attempt.failure and attempt.with_address:
             # Nobody else can step in, and what the kernel refused it may take in a moment.
             held_ns = now_ns - (attempt.held_until_ns - self._settings.hold_ns)
@@ -420,6 +425,7 @@ class Takeovers(Part):
         record = self._store.get(case.client)
         if attempt.released or record is None or not self._peers.is_alive(attempt.owner):
             return False
+        # mark: restarted-owner-reminded
         if self._notices.remind_restarted_owner(record):
             self._cases.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
         else:
@@ -431,6 +437,7 @@ class Takeovers(Part):
         self._quiet.pop(case.client, None)
         if case.cause is Event.OWNER_ALIVE:
             self._notices.leave_called_to(case, attempt.owner)
+            # mark: client-returned-to-restarted-owner
             if attempt.told and (record := self._store.get(case.client)) is not None:
                 # It may have asked for its clients while we called this one, and was not returned it.
                 self._notices.remind_restarted_owner(record)
@@ -475,11 +482,14 @@ class Takeovers(Part):
         is_new, attempt.released = not attempt.released, True
         if is_new and case.state is State.REDIRECTING and attempt.redirect is not None:
             called, newest = attempt.record, self._store.get(case.client)
+            # mark: released-client-roamed
             if called and newest and newest.state.ike_sa.remote != called.state.ike_sa.remote:
                 # It has roamed while we called it, and told its owner.
                 attempt.redirect.remote = attempt.remote or newest.state.ike_sa.remote
+            # mark: redirect-restarted
             attempt.redirect.begin_again()
             self._send_redirect(case, now_ns)
+        # mark: held-client-retried
         elif is_new and case.state is State.HELD:
             self._retry(case, now_ns)
 

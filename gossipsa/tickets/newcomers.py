@@ -80,6 +80,7 @@ class Newcomers(Part):
         case = self._cases.ours(client)
         if self._replicator.keeps_copies or case is None or case.installed.found_ns is None:
             return
+        # mark: ticket-client-announced
         if client not in self._found:
             self._found[client] = None
             self._tell_all(client)
@@ -99,6 +100,7 @@ class Newcomers(Part):
         for case in self._cases.all_ours():
             if case.record.former_owners:
                 # Whoever lived when it came was told then.
+                # mark: ticket-owners-meet
                 self._announcer.tell(name, case.client)
 
     def gateway_restarted(self, other: Holder, *, now_ns: int) -> None:
@@ -112,6 +114,7 @@ class Newcomers(Part):
                 and taken.owner != other.gateway
                 and taken.state.ike_sa.spis == case.ike_sa.spis
             ):
+                # mark: second-ticket-redirect-reclaimed
                 self._calls_back.left_to_us(case.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
@@ -148,6 +151,7 @@ class Newcomers(Part):
         for found in message.clients:
             if found.version.epoch.boot == sender.boot:
                 self._give_way(sender, found, now_ns)
+                # mark: found-client-compared
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
@@ -163,6 +167,7 @@ class Newcomers(Part):
             state = case.record.state
             peer = peer_keys(state)[:PEER_KEYS_MAX]
             if not peer:
+                # mark: site-without-networks-announced
                 self._bare[client] = None
             told.append(
                 FoundClient(
@@ -180,6 +185,7 @@ class Newcomers(Part):
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
             return
         self._takeovers.leave_to_twin(record.client, sender.gateway, found.version)
+        # mark: ticket-copy-dropped
         self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from sim.kept import Kept, aim, draw_near_kept, kept_schedules, look_through, run_kept
-from sim.marks import MarkError, watched
+from sim.kept import Kept, draw_near_kept, kept_schedules, look_through, run_kept
+from sim.marks import MarkError, marked_lines, watched
 from sim.schedule import parse_schedule
+from sim.standard import run_schedule
 
 SCHEDULES = kept_schedules()
 SHORT = parse_schedule("g2 c1; 400 oneway c1 g2 ike +2000; 500 divide g1|g2,c1 +2500; 2000 kill g2 +2000")
@@ -17,17 +18,14 @@ SHORT = parse_schedule("g2 c1; 400 oneway c1 g2 ike +2000; 500 divide g1|g2,c1 +
 
 @pytest.mark.parametrize("kept", [pytest.param(kept, id=kept.path.stem) for kept in SCHEDULES])
 def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
-    assert kept.marks, "write below it the line of the core that it is kept for"
+    assert kept.marks, "list the marks that the schedule is kept for below it"
     run = run_kept(kept)
     assert run.violation is None, f"{run.violation}\n{run.reproduction}"
-    if run.missed:
-        # A change of the core has moved its moment away: other seeds do, until somebody aims it anew.
-        assert aim(kept) is not None, f"it misses {run.missed}: python -m sim kept --aim"
+    assert not run.missed, "find a seed that reaches the marks again: python -m sim kept --aim"
 
 
-def test_every_mark_is_a_line_of_the_core() -> None:
-    with watched([mark for kept in SCHEDULES for mark in kept.marks]):
-        pass
+def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:
+    assert set(marked_lines()) <= {mark for kept in SCHEDULES for mark in kept.marks}
 
 
 def test_no_two_schedules_are_kept_for_the_same() -> None:
@@ -43,11 +41,8 @@ def test_seed_near_a_kept_schedule_has_its_faults_at_other_times() -> None:
     assert all(drawn != kept.schedule for kept in SCHEDULES)
 
 
-@pytest.mark.parametrize(
-    ("mark", "said"), [("return None", "lines"), ("handover.left_buy(sender)", "left_by"), ('"""', "lines")]
-)
-def test_mark_that_names_no_single_line_is_refused(mark: str, said: str) -> None:
-    with pytest.raises(MarkError, match=said), watched([mark]):
+def test_unknown_mark_is_refused_with_a_suggestion() -> None:
+    with pytest.raises(MarkError, match="'client-astray'"), watched(["client-stray"]):
         pass
 
 
@@ -58,8 +53,13 @@ def test_mark_that_is_missed_is_said_and_aimed_at_with_other_seeds(tmp_path: Pat
         return look_through((kept,), without=without, say=said.append), said[0]
 
     assert look("client-astray") == (0, "stray: clean")
-    assert look("client-lost") == (1, "stray: clean, misses client-lost")
-    assert look("client-astray", without="self._stray_clients.hear(") == (
-        1,
-        "stray: clean, misses client-astray",
-    )
+    assert look("client-restored") == (1, "stray: clean, misses client-restored")
+
+
+def test_marked_statement_can_be_left_out() -> None:
+    kept = next(each for each in SCHEDULES if each.marks == ("client-restored",))
+    whole = run_schedule(kept.schedule, kept.seed)
+    with watched((), without="client-restored") as reached:
+        reduced = run_schedule(kept.schedule, kept.seed)
+    assert reached == {"client-restored"}
+    assert reduced.cluster.trace.digest() != whole.cluster.trace.digest()
