@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from random import Random
 
 from gossipsa.core import inputs
@@ -18,6 +19,7 @@ from gossipsa.core.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
 from gossipsa.core.outbox import Outbox
 from gossipsa.core.partners import Partners
+from gossipsa.core.scheduler import Entry, Scheduler, Step
 from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.steady_time import SteadyTime
 from gossipsa.core.timers import earliest
@@ -180,8 +182,10 @@ class Gateway:
             store=store,
             clients=self._clients,
         )
+        self._housekeeping = self._schedule_housekeeping()
         self._placement_due_ns: int | None = None
         self._time = SteadyTime()
+        self._last_run_ns = 0
         self._clients_due_ns: int | None = None
         """When something is to be done for clients next, if nothing happens that concerns them. It is found
         out when somebody asks: most runs follow at once on another one."""
@@ -197,13 +201,50 @@ class Gateway:
         self._is_about_clients = True
         """Whether this run may concern them: most are about the mesh, and change nothing of it."""
 
+    def _schedule_housekeeping(self) -> Scheduler:
+        """Return the table of the parts that deal with neither SWIM nor clients.
+
+        SWIM and `Clients` have deadlines of their own, so that a SWIM probe, by far the most frequent run,
+        touches no other part.
+        """
+        return Scheduler(
+            (
+                Entry(self._membership, {Step.PREPARE: self._membership.expel_dropped}),
+                Entry(self._introductions),  # Its timer is run by `FirstContact.tick`.
+                Entry(
+                    self._first_contact,
+                    {Step.TIMER: self._first_contact.tick, Step.PREPARE: self._first_contact.finish},
+                ),
+                Entry(self._port, {Step.SEND: self._send_messages}),
+                Entry(
+                    self._trust,
+                    {
+                        Step.TIMER: partial(self._trust.tick, live=self._mesh.live),
+                        Step.SEND: self._send_trust,
+                    },
+                ),
+                Entry(
+                    self._renewed,
+                    {Step.TIMER: partial(self._renewed.tick, self._members), Step.SEND: self._send_renewed},
+                ),
+                Entry(self._contacts, {Step.TIMER: self._remember_contacts}),
+                Entry(self._emptying, {Step.AFTER_TIMERS: self._drain_if_due}),
+                Entry(self._own_metadata, {Step.EVERY_SECOND: self._advertise_load}),
+                Entry(
+                    self._partners,
+                    {Step.EVERY_SECOND: self._partners.choose_in_turn, Step.SEND: self._partners.finish},
+                ),
+                Entry(self._keyring, {Step.SEND: lambda now_ns: self._report_refused()}),
+            )
+        )
+
     def handle(self, event: inputs.Input, *, now_ns: int) -> tuple[Effect, ...]:
         """Takes one input and returns what is to be done, in order. Never raises for what others sent."""
         return self.handle_all((event,), now_ns=now_ns)
 
     def handle_all(self, events: Iterable[inputs.Input], *, now_ns: int) -> tuple[Effect, ...]:
         """The same for several that have come by now, in one run: what a run costs is paid once."""
-        now_ns = self._time.read(now_ns)
+        now_ns = self._last_run_ns = self._time.read(now_ns)
         self._keyring.calendar.advance(now_ns)
         self._is_about_clients = self._clients_due_ns is not None and now_ns >= self._clients_due_ns
         self._are_clients_due |= self._is_about_clients
@@ -239,14 +280,9 @@ class Gateway:
         return self._clients_due_ns
 
     def _next_chore_ns(self) -> int | None:
-        """What is neither for clients nor membership: introductions, lists to pass on, and the like."""
+        """Return the next deadline of housekeeping. Placement may be a whole interval late."""
         return earliest(
-            self._introductions.next_deadline_ns(),
-            self._first_contact.next_deadline_ns(),
-            self._trust.next_deadline_ns(),
-            self._renewed.next_deadline_ns(),
-            self._contacts.next_deadline_ns(),
-            self._emptying.next_deadline_ns(),
+            self._housekeeping.next_deadline_ns(now_ns=self._last_run_ns),
             None if self._placement_due_ns is None else self._placement_due_ns + _PLACEMENT_INTERVAL_NS,
         )
 
@@ -336,7 +372,7 @@ class Gateway:
     def _tick(self, now_ns: int) -> None:
         has_chores = self._is_chore_sought or self._chore_due_ns is None or now_ns >= self._chore_due_ns
         if has_chores:
-            self._do_chores(now_ns)
+            self._housekeeping.run(Step.TIMER, now_ns=now_ns)
         due_ns = self._next_for_clients_ns()
         self._membership.take(self._swim.handle_tick(now_ns=now_ns), now_ns=now_ns)
         if self._membership.has_news or self._are_clients_due or (due_ns is not None and now_ns >= due_ns):
@@ -344,21 +380,23 @@ class Gateway:
             self._are_clients_due = False
             self._clients.tick(now_ns=now_ns)
         if has_chores:
-            self._emptying.tick(now_ns=now_ns)
-            self._empty_or_use(now_ns)
+            self._housekeeping.run(Step.AFTER_TIMERS, now_ns=now_ns)
         if self._placement_due_ns is not None and now_ns >= self._placement_due_ns:
             self._is_about_clients = True
             self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
-            if self._own_metadata.count(len(self._clients), live=self._swim.live_count):
-                self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             self._clients.tell_addresses(now_ns=now_ns)
-            self._partners.choose_in_turn(now_ns=now_ns)
+            self._housekeeping.run(Step.EVERY_SECOND, now_ns=now_ns)
         self._is_small_talk = not has_chores
 
-    def _do_chores(self, now_ns: int) -> None:
-        self._first_contact.tick(now_ns=now_ns)
-        self._trust.tick(live=self._mesh.live, now_ns=now_ns)
-        self._renewed.tick(self._members, now_ns=now_ns)
+    def _drain_if_due(self, *, now_ns: int) -> None:
+        self._emptying.tick(now_ns=now_ns)
+        self._empty_or_use(now_ns)
+
+    def _advertise_load(self, *, now_ns: int) -> None:
+        if self._own_metadata.count(len(self._clients), live=self._swim.live_count):
+            self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
+
+    def _remember_contacts(self, *, now_ns: int) -> None:
         if self._contacts.is_due(now_ns=now_ns):
             live = (member.endpoint for member in self._swim.members.values() if member.state.live)
             self._contacts.remember(live, outbox=self._outbox)
@@ -413,26 +451,33 @@ class Gateway:
         return set(map(type, self._outbox.effects)) <= _DATAGRAMS
 
     def _finish(self, now_ns: int) -> None:
-        self._membership.expel_dropped(now_ns=now_ns)
-        self._first_contact.finish(now_ns=now_ns)
+        self._housekeeping.run(Step.PREPARE, now_ns=now_ns)
         if self._is_about_clients or self._membership.has_news or self._swim.joined is not self._has_joined:
             self._membership.has_news = False
             self._has_joined = self._swim.joined
             self._clients.finish(has_joined=self._has_joined, now_ns=now_ns)
             self._clients_due_ns, self._finished_ns = None, now_ns
+        self._housekeeping.run(Step.SEND, now_ns=now_ns)
+
+    def _send_messages(self, *, now_ns: int) -> None:
         if self._outbox.messages:
             messages, self._outbox.messages = self._outbox.messages, []
             for to, message in messages:
                 self._port.seal(to, message, Channel.STREAM, now_ns=now_ns)
+
+    def _send_trust(self, *, now_ns: int) -> None:
         for to, trust_message in self._trust.take_sends():
             channel = Channel.DATAGRAM if isinstance(trust_message, OfferTrust) else Channel.STREAM
             self._port.seal(to, trust_message, channel, now_ns=now_ns)
+
+    def _send_renewed(self, *, now_ns: int) -> None:
         if self._renewed.take_renewed():
             self._introductions.reintroduce()
             self._swim.reintroduce(now_ns=now_ns)
         for to, renewed in self._renewed.take_sends():
             self._port.seal(to, renewed, Channel.STREAM, now_ns=now_ns)
-        self._partners.finish(now_ns=now_ns)
+
+    def _report_refused(self) -> None:
         for refused in self._keyring.take_refused():
             self._outbox.report(
                 "identity-refused",

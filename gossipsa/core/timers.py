@@ -98,6 +98,10 @@ class Backlog:
         """True if there is more to do, at once."""
         return bool(self._jobs)
 
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        """Remaining work is always due at once."""
+        return now_ns if self._jobs else None
+
     def begin(self, job: Job, clients: Iterable[ClientId], *, now_ns: int) -> None:
         """Does the first part now."""
         self._jobs.setdefault(job, {}).update(dict.fromkeys(clients))

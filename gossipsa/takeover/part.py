@@ -1,4 +1,4 @@
-"""What every part that deals with clients works with. `core/clients.py` makes them, and gives them turns."""
+"""The objects that all parts dealing with clients share. `core/parts.py` constructs those parts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from gossipsa.takeover.notices import Notices
 
 
 class Shared(msgspec.Struct, frozen=True, kw_only=True):
-    """What there is once a gateway."""
+    """The objects of which each gateway has exactly one."""
 
     me: Holder
     settings: GatewaySettings

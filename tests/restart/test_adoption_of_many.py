@@ -156,7 +156,7 @@ def test_client_that_was_told_of_under_a_new_id_meanwhile_is_owned_once(records:
     anew.get_back([record])
     rekeyed = after_a_rekey(record.state)
     anew.feed(ClientChanged(client=client_of(CLIENTS), state=rekeyed))
-    replicator, ledger = anew.core._clients._replicator, anew.core._clients._replicator._ledger
+    replicator, ledger = anew.core._clients._parts.replicator, anew.core._clients._parts.replicator._ledger
     assert record.client not in replicator
     anew.feed(ClientsAdopted(clients=(record.client,), absent=(), counters=()))
     anew.feed(ClientChanged(client=record.client, state=after_a_request(rekeyed)))
@@ -241,7 +241,7 @@ def test_numbers_come_with_their_client(records: list[ClientRecord]) -> None:
     )
     anew.feed(ClientsAdopted(clients=tuple(record.client for record in records), absent=(), counters=numbers))
     anew.pass_time(SECOND)
-    replicator = anew.core._clients._replicator
+    replicator = anew.core._clients._parts.replicator
     assert [received_by(replicator.get(record.client).record.counters) for record in records] == list(
         range(CLIENTS)
     )

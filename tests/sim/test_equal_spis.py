@@ -33,7 +33,7 @@ def start(monkeypatch):
 
 
 def record_of(cluster, client, gateway):
-    owned = cluster.hosts[gateway].process.core._clients._replicator.owned()
+    owned = cluster.hosts[gateway].process.core._clients._parts.replicator.owned()
     (record,) = (
         each.record for each in owned if each.record.state.ike_sa.remote == cluster.clients[client].endpoint
     )

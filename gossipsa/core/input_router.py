@@ -1,0 +1,190 @@
+"""Routes inputs about clients, from the IKE daemon, the kernel and the operator, to the parts of the core."""
+
+from __future__ import annotations
+
+from gossipsa.core import inputs
+from gossipsa.core.parts import Parts
+from gossipsa.doors.open_doors import Knocked
+from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.errors import IkeMessageError
+from gossipsa.ikev2.message import peek_header
+from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.moves.planned_moves import MoveClient
+from gossipsa.replication.obstacles import Obstacle
+from gossipsa.tickets.resuming import HeardOfTicket
+
+
+class InputRouter:
+    """Knows which parts handle each kind of input, and in which order."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts = parts
+        self._has_ike_daemon = True
+
+    def handle(self, event: inputs.Input, *, now_ns: int) -> None:
+        """Pass one input to the parts that it concerns."""
+        parts = self._parts
+        parts.service_addresses.advance(now_ns)
+        if parts.adoption.is_settling:
+            self._settle_named_in(event, now_ns)
+        match event:
+            case inputs.ClientChanged(client=client, state=state):
+                is_new = client not in parts.replicator
+                home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
+                parts.own_clients.changed(client, state, home=home, now_ns=now_ns)
+                if is_new:
+                    parts.newcomers.connected(client, now_ns=now_ns)
+                if (ours := parts.cases.ours(client)) is not None:
+                    if is_new:
+                        parts.message_id_sync.found(ours, now_ns=now_ns)
+                        for taker in parts.adoption.callers_of(ours, now_ns=now_ns):
+                            # mark: found-client-reclaimed
+                            parts.reclaim.left_to_us(client, taker, now_ns=now_ns)
+                    parts.message_id_sync.changed(ours, now_ns=now_ns)
+            case inputs.ClientDeleted(client=client):
+                parts.own_clients.deleted(client)
+            case inputs.CountersRead(counters=counters):
+                parts.own_clients.counters_read(counters, now_ns=now_ns)
+            case inputs.AddressInput():
+                parts.service_addresses.handle(event, now_ns=now_ns)
+            case inputs.IkeReceived():
+                self._ike_received(event, now_ns)
+            case Knocked():
+                self._knocked(event, now_ns)
+            case HeardOfTicket(datagram=datagram):
+                brought = parts.tickets.handle(event, now_ns=now_ns)
+                if brought is not None:
+                    parts.eligibility.kept((brought,))
+                if parts.store.of_ike_sa(datagram.about.spis) is not None:
+                    # Any datagram from a client agent also opens a NAT pinhole.
+                    knocked = Knocked(
+                        source=event.source, destination=event.destination, knock=datagram.about
+                    )
+                    self._knocked(knocked, now_ns)
+            case inputs.IkeProbeAnswered(gateway=gateway, address=address):
+                parts.service_addresses.ike_answered(gateway, address, now_ns=now_ns)
+                parts.coordinator.ike_answered(gateway, address, now_ns=now_ns)
+            case inputs.ClientInstalled(client=client, epoch=epoch):
+                parts.coordinator.installed(client, epoch, now_ns=now_ns)
+            case inputs.ClientActivated(client=client, epoch=epoch):
+                parts.coordinator.activated(client, epoch, now_ns=now_ns)
+                parts.reclaim.activated(client, now_ns=now_ns)
+                self._has_from_record(client, now_ns)
+            case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
+                parts.removals.removed(client, counters)
+                parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
+            case inputs.RouteInherited(client=client, generation=generation):
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.connections.route_generations.raise_to(ours, generation)
+            case inputs.ClientRestored(client=client):
+                # mark: client-restored
+                parts.outbox.report("client-restored", client=client)
+                self._has_from_record(client, now_ns)
+            case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
+                parts.outbox.report("client-lost", client=client, detail=reason)
+                parts.adoption.lost(client, epoch, is_here=True)
+            case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
+                if self._has_ike_daemon:
+                    # Without an IKE daemon every client fails, and that is reported once.
+                    parts.outbox.report("client-failed", client=client, detail=reason)
+                parts.removals.removed(client, ())
+                if event.counters:
+                    # mark: counters-kept-after-failed-install
+                    parts.store.received_here(client, event.counters)
+                parts.reclaim.activated(client, now_ns=now_ns)
+                is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
+                # mark: missing-client-released
+                if is_missing:
+                    # The client answered but is not installed here. Remove what was installed, and release
+                    # the client to a replica.
+                    parts.adoption.lost(client, epoch, is_here=True)
+                if Obstacle.of(reason) is not Obstacle.OTHER:
+                    parts.eligibility.failed(client, reason)
+            case inputs.ClientsAdopted():
+                parts.adoption.adopted(event, now_ns=now_ns)
+                parts.unused_routes.started(now_ns=now_ns)
+            case inputs.IkeDaemonStarted(resumed=resumed):
+                self._has_ike_daemon = True
+                parts.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
+                parts.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
+                parts.kept_addresses.ike_daemon_started(
+                    address
+                    for owned in parts.replicator.owned()
+                    for address in owned.record.virtual_addresses
+                )
+                parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
+                parts.eligibility.ike_daemon_is(there=True)
+                parts.protection.ike_daemon_obstacle = event.obstacle
+                parts.unused_routes.started(now_ns=now_ns)
+            case inputs.IkeDaemonStopped():
+                self._has_ike_daemon = False
+                parts.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
+                parts.service_addresses.ike_daemon_is(there=False)
+                parts.eligibility.ike_daemon_is(there=False)
+                parts.outbox.report("ike-daemon-stopped")
+            case inputs.ClientsChecked():
+                parts.eligibility.checked(event)
+            case MoveClient():
+                parts.planned_moves.wish(event, now_ns=now_ns)
+            case inputs.AddressesFound(translated=translated):
+                if parts.advertised_addresses.translate_to(translated):
+                    parts.eligibility.means_changed()
+            case inputs.HostAddressesListed(addresses=on_host):
+                if parts.advertised_addresses.host_has(on_host):
+                    parts.eligibility.means_changed()
+            case inputs.Observed(report=report):
+                parts.outbox.do(report)
+            case inputs.MeansChanged():
+                parts.eligibility.means_changed()
+            case inputs.PacketLimitReached():
+                parts.ceilings.packet_limit_reached(event, now_ns=now_ns)
+            case _:
+                raise AssertionError(f"no such input: {type(event).__name__}")
+
+    def _knocked(self, event: Knocked, now_ns: int) -> None:
+        parts = self._parts
+        client = parts.pinholes.hear(event, now_ns=now_ns)
+        if client is not None:
+            parts.takeovers.door_opened(client, event.source, now_ns=now_ns)
+
+    def _has_from_record(self, client: ClientId, now_ns: int) -> None:
+        """The IKE daemon was given a client from its record: track its message IDs and rekey it."""
+        parts = self._parts
+        case = parts.cases.ours(client)
+        if case is not None:
+            parts.message_id_sync.has(case)
+            parts.rekeys.replace_keys(case, now_ns=now_ns)
+            parts.awaited_keys.asked(case, now_ns=now_ns)
+
+    def _ike_received(self, event: inputs.IkeReceived, now_ns: int) -> None:
+        """Pass on an IKE message. It matters only if its client is being moved, or should be."""
+        parts = self._parts
+        data, source = event.data, event.source
+        try:
+            header = peek_header(data)
+        except IkeMessageError:
+            return
+        parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
+        for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):
+            assert answered.attempt.redirect is not None
+            parts.used_message_ids.catch_up(answered, answered.attempt.redirect, now_ns=now_ns)
+        case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
+        if case is not None:
+            if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
+                parts.reclaim.answered_late(case, now_ns=now_ns)
+            parts.reclaim.ike_received(case, data, now_ns=now_ns)
+            parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
+            parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
+        parts.stray_clients.hear(header, data, source)
+
+    def _settle_named_in(self, event: inputs.Input, now_ns: int) -> None:
+        """During recovery, adopt or release the client that an input names before handling the input."""
+        parts = self._parts
+        match event:
+            case inputs.ClientChanged(client=client) | inputs.ClientDeleted(client=client):
+                parts.adoption.found(client, now_ns=now_ns)
+            case inputs.PacketLimitReached(outbound_spi=outbound_spi):
+                parts.adoption.settle_owner_of(outbound_spi, now_ns=now_ns)
+            case inputs.IkeDaemonStarted(resumed=False) if parts.own_clients.has_seen_ike_daemon:
+                # The IKE daemon died just after this instance started, so all clients must be restored.
+                parts.adoption.settle_all(now_ns=now_ns)

@@ -1,0 +1,92 @@
+"""Routes other gateways' messages about clients and service addresses to the parts of the core."""
+
+from __future__ import annotations
+
+from gossipsa.addresses import messages as addresses
+from gossipsa.core.outbox import StateMessage
+from gossipsa.core.parts import Parts
+from gossipsa.identifiers import Holder
+from gossipsa.replication import messages as replication
+from gossipsa.restart.adoption import clients_named_in
+from gossipsa.takeover import messages as takeover
+from gossipsa.tickets import messages as tickets
+
+
+def route_message(
+    parts: Parts, sender: Holder, message: StateMessage, *, is_draining: bool, now_ns: int
+) -> None:
+    """Pass one message to the parts that it concerns. A draining gateway declines offered clients."""
+    if parts.adoption.is_settling:
+        parts.adoption.settle(clients_named_in(message), now_ns=now_ns)
+    parts.redirected_owners.hear(sender, now_ns=now_ns)
+    match message:
+        case replication.PutRecords():
+            parts.kept_records.hear_put(sender, message, now_ns=now_ns)
+            parts.eligibility.kept(copy.record.client for copy in message.copies)
+        case replication.AmendRecords():
+            parts.kept_records.hear_amendments(sender, message)
+        case replication.AcknowledgeRecords():
+            for client in parts.replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
+                parts.cases.note_copied(client)
+        case replication.AcknowledgeDrops(versions=versions):
+            parts.replicator.hear_drops_acknowledged(sender.gateway, versions, now_ns=now_ns)
+        case replication.UpdateCounters():
+            parts.kept_records.hear_counters(sender, message)
+        case replication.AcknowledgeCounters(number=number):
+            parts.replicator.hear_counters_acknowledged(sender, number, now_ns=now_ns)
+        case replication.TellVerdicts(number=number):
+            parts.replicator.hear_verdicts(sender, message)
+            for verdict in message.verdicts:
+                parts.protection.hear_verdict(parts.replicator.get(verdict.client), sender, verdict)
+            parts.outbox.send(sender.gateway, replication.AcknowledgeVerdicts(number=number))
+        case replication.AcknowledgeVerdicts(number=number):
+            parts.eligibility.hear_acknowledgement(sender, number, now_ns=now_ns)
+        case replication.DropRecords():
+            parts.kept_records.hear_drop(sender, message, now_ns=now_ns)
+        case (
+            replication.AuditShards()
+            | replication.ShardDifference()
+            | replication.AskCells()
+            | replication.AskVersions()
+            | replication.TellVersions()
+        ):
+            parts.anti_entropy.hear(sender, message)
+        case takeover.Claim():
+            parts.own_clients.hear_claim(sender, message, now_ns=now_ns)
+            parts.coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
+        case takeover.AnswerClaims():
+            parts.coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
+        case takeover.EndClaims():
+            parts.coordinator.hear_end_of_claims(sender, message, now_ns=now_ns)
+        case takeover.OfferClients():
+            parts.coordinator.hear_offers(sender, message, willing=not is_draining, now_ns=now_ns)
+        case takeover.AnswerOffers():
+            parts.handovers.hear_answers(sender, parts.adoption.by_present_ids(message), now_ns=now_ns)
+        case takeover.TellOfCalls():
+            parts.adoption.hear_of_calls(sender)
+        case takeover.HoldAddresses():
+            parts.address_book.hear(sender.gateway, message)
+        case takeover.CloseWindows():
+            parts.own_clients.hear_close_windows(sender, message)
+        case takeover.AnnounceOwnership():
+            parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)
+        case takeover.AcknowledgeOwnership():
+            parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
+        case replication.RecallRecords(shard=shard):
+            parts.recovery_source.hear_recall(sender, shard)
+        case replication.ReturnRecords():
+            parts.adoption.hear_return(sender, message, now_ns=now_ns)
+        case replication.ReleaseRecords(versions=versions):
+            parts.coordinator.hear_release(sender, versions, now_ns=now_ns)
+        case (
+            addresses.TellAddresses()
+            | addresses.AskForAddress()
+            | addresses.AnswerForAddress()
+            | addresses.GiveUpAddress()
+            | addresses.PassAddress()
+        ):
+            parts.service_addresses.hear(sender, message, now_ns=now_ns)
+        case tickets.AskForTicketKey() | tickets.GiveTicketKey():
+            parts.tickets.hear(sender, message, now_ns=now_ns)
+        case tickets.TellOfFound() | tickets.AcknowledgeFound():
+            parts.newcomers.hear(sender, message, now_ns=now_ns)

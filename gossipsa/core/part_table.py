@@ -1,0 +1,245 @@
+"""The one table by which timers, end-of-run work and membership changes reach the parts that serve clients.
+
+Within each step and for each membership change, handlers run from the top of the table to the bottom.
+`scheduler.py` explains the steps, the changes and the priorities.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from gossipsa.core.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
+from gossipsa.core.parts import Parts
+from gossipsa.core.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
+from gossipsa.identifiers import ClientId, Holder
+
+_REKEYS = (RekeyChild, RekeyIkeSa, RekeyUnknownChildren)
+
+
+def schedule_parts(p: Parts) -> Scheduler:
+    """Return the scheduler of these parts."""
+    table = (
+        # Service addresses come first: whether a client can be taken over depends on where its address is.
+        Entry(
+            p.service_addresses,
+            {Step.TIMER: p.service_addresses.tick, Step.START: partial(_follow_addresses, p)},
+            {
+                Membership.ALIVE: lambda m: p.service_addresses.gateway_alive(m.name, now_ns=m.now_ns),
+                Membership.SUSPECTED: lambda m: p.service_addresses.gateway_suspected(
+                    m.name, now_ns=m.now_ns
+                ),
+                Membership.FAILED: lambda m: p.service_addresses.gateway_failed(m.name, now_ns=m.now_ns),
+                Membership.LEFT: lambda m: p.service_addresses.gateway_left(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.service_addresses.gateway_restarted(
+                    m.name, now_ns=m.now_ns
+                ),
+            },
+        ),
+        Entry(p.backlog, {Step.TIMER: p.backlog.go_on}),
+        # Recovery after a restart, and replication.
+        Entry(
+            p.adoption,
+            {Step.TIMER: p.adoption.tick, Step.PREPARE: partial(_recover, p)},
+            {
+                Membership.JOINED: lambda m: p.adoption.gateway_joined(m.name, live=m.live),
+                Membership.LOST: lambda m: p.adoption.gateway_lost(m.name),
+            },
+        ),
+        Entry(
+            p.replicator,
+            {Step.TIMER: lambda now_ns: p.replicator.tick(), Step.REPLICATE: partial(_replicate, p)},
+            {Membership.RESTARTED: lambda m: p.replicator.gateway_restarted(m.name, m.instance.boot)},
+        ),
+        Entry(p.store, {Step.EVERY_SECOND: lambda now_ns: _drop_decoded_copies(p)}),
+        # Takeovers.
+        Entry(p.cases.deadlines, {Step.TIMER: p.cases.deadlines.tick}),
+        Entry(
+            p.coordinator,
+            {Step.TIMER: p.coordinator.tick, Step.START: p.coordinator.finish},
+            {
+                Membership.ALIVE: lambda m: p.coordinator.gateway_alive(m.name, now_ns=m.now_ns),
+                Membership.SUSPECTED: lambda m: p.coordinator.gateway_suspected(m.name, now_ns=m.now_ns),
+                Membership.FAILED: lambda m: p.coordinator.gateway_failed(m.name, now_ns=m.now_ns),
+                Membership.LEFT: lambda m: p.coordinator.gateway_left(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.coordinator.gateway_restarted(m.name, now_ns=m.now_ns),
+            },
+        ),
+        Entry(
+            p.left_gateways,
+            {Step.TIMER: p.left_gateways.tick},
+            {
+                Membership.ALIVE: lambda m: p.left_gateways.alive(m.name),
+                Membership.LEFT: lambda m: p.left_gateways.left(m.name, now_ns=m.now_ns),
+            },
+        ),
+        Entry(
+            p.redirected_owners,
+            changes={
+                Membership.ALIVE: lambda m: p.redirected_owners.gateway_alive(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.redirected_owners.gateway_restarted(
+                    m.name, now_ns=m.now_ns
+                ),
+            },
+        ),
+        Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_TAKEOVERS),
+        Entry(p.connections, {Step.TIMER: p.connections.tick}),
+        Entry(p.pinholes, {Step.EVERY_SECOND: p.pinholes.forget_closed}),
+        Entry(p.rules, {Step.PREPARE: p.rules.before_slots}),
+        # Planned moves and reclaims.
+        Entry(
+            p.handovers,
+            {Step.PREPARE: p.handovers.finish},
+            {
+                Membership.LOST: lambda m: p.handovers.gateway_lost(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.handovers.gateway_lost(m.name, now_ns=m.now_ns),
+            },
+        ),
+        Entry(
+            p.reclaim,
+            {Step.TIMER: p.reclaim.tick},
+            {Membership.RESTARTED: lambda m: p.reclaim.gateway_restarted(m.instance, now_ns=m.now_ns)},
+        ),
+        Entry(
+            p.planned_moves,
+            {Step.TIMER: p.planned_moves.tick},
+            {
+                Membership.ALIVE: lambda m: p.planned_moves.gateway_alive(m.name, now_ns=m.now_ns),
+                Membership.LOST: lambda m: p.planned_moves.gateway_lost(m.name),
+                Membership.RESTARTED: lambda m: p.planned_moves.gateway_alive(m.name, now_ns=m.now_ns),
+            },
+            priority=Priority.AFTER_RECOVERY,
+        ),
+        # Background work.
+        Entry(p.unused_routes, {Step.TIMER: p.unused_routes.tick}, priority=Priority.AFTER_RECOVERY),
+        Entry(
+            p.anti_entropy, {Step.TIMER: p.anti_entropy.tick}, {Membership.ALIVE: partial(_audit_returned, p)}
+        ),
+        Entry(
+            p.tickets,
+            {Step.TIMER: p.tickets.tick, Step.EVERY_SECOND: p.tickets.forget_old},
+            {
+                Membership.ALIVE: lambda m: p.tickets.gateway_alive(m.name),
+                Membership.SUSPECTED: lambda m: p.tickets.gateway_suspected(m.name, now_ns=m.now_ns),
+                Membership.LOST: lambda m: p.tickets.gateway_lost(m.name),
+                Membership.FAILED: lambda m: p.tickets.gateway_failed(m.name, now_ns=m.now_ns),
+                Membership.RESTARTED: lambda m: p.tickets.gateway_restarted(m.name),
+            },
+        ),
+        Entry(
+            p.newcomers,
+            {Step.TIMER: p.newcomers.tick},
+            {
+                Membership.JOINED: lambda m: p.newcomers.gateway_joined(m.name),
+                Membership.RESTARTED: lambda m: p.newcomers.gateway_restarted(m.instance, now_ns=m.now_ns),
+            },
+        ),
+        Entry(p.eligibility, {Step.SEND: p.eligibility.finish}, priority=Priority.AFTER_TAKEOVERS),
+        Entry(p.eligibility_reports, {Step.SEND: partial(_follow_eligibility, p)}),
+        # Notices to other gateways and to the IKE daemon.
+        Entry(
+            p.address_book,
+            {Step.EVERY_SECOND: p.address_book.tell, Step.SEND: lambda now_ns: p.address_book.finish()},
+            {
+                Membership.ALIVE: lambda m: p.address_book.gateway_alive(m.name),
+                Membership.RESTARTED: lambda m: p.address_book.gateway_restarted(m.name),
+            },
+        ),
+        Entry(
+            p.kept_addresses,
+            {Step.EVERY_SECOND: lambda now_ns: p.kept_addresses.tell(p.address_book.held, now_ns=now_ns)},
+            {Membership.ALIVE: lambda m: p.kept_addresses.gateway_alive(now_ns=m.now_ns)},
+            priority=Priority.AFTER_RECOVERY,
+        ),
+        Entry(
+            p.announcer,
+            {Step.SEND: p.announcer.flush},
+            {Membership.ALIVE: lambda m: p.announcer.gateway_alive(m.name)},
+        ),
+        Entry(
+            p.recovery_source,
+            changes={
+                Membership.JOINED: lambda m: p.recovery_source.gateway_started(m.name, live=m.live),
+                Membership.RESTARTED: lambda m: p.recovery_source.gateway_started(m.name, live=m.live),
+            },
+        ),
+        # Must be last: it reads the effects of the whole run.
+        Entry(p.message_id_sync, {Step.SEND: partial(_sync_message_ids, p)}),
+    )
+    return Scheduler(
+        table,
+        must_wait={
+            Priority.AFTER_TAKEOVERS: p.coordinator.is_busy,
+            Priority.AFTER_RECOVERY: lambda now_ns: not p.adoption.has_settled,
+        },
+    )
+
+
+# Handlers that pass the results of one part on to another.
+
+
+def _recover(p: Parts, *, now_ns: int) -> None:
+    """Continue recovery, and reclaim the recovered clients that another gateway may have redirected."""
+    p.adoption.finish(has_joined=p.has_joined, now_ns=now_ns)
+    for caller, client in p.adoption.take_called(now_ns=now_ns):
+        p.reclaim.left_to_us(client, caller, now_ns=now_ns)
+
+
+def _follow_addresses(p: Parts, *, now_ns: int) -> None:
+    """Make clients follow the service addresses that arrived, left or became reachable in this run."""
+    addresses, index = p.service_addresses, p.replicator.index
+    for spis in addresses.paths.take_callable():
+        p.takeovers.call_now(spis, now_ns=now_ns)
+        if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
+            p.reclaim.call_now(ours, now_ns=now_ns)
+            p.used_message_ids.send(ours, now_ns)
+    for address in addresses.take_came():
+        # mark: address-arrival-starts-takeovers
+        p.coordinator.address_came(address, now_ns=now_ns)
+    for address in addresses.take_left():
+        p.coordinator.address_left(address, now_ns=now_ns)
+        p.backlog.begin(p.release_if_address_left, index.at(address), now_ns=now_ns)
+    for address, rival in addresses.take_regained().items():
+        p.backlog.begin(partial(_reclaim, p, rival), index.at(address), now_ns=now_ns)
+    for address, replicas in p.adoption.take_released_at().items():
+        addresses.clients_released(address, replicas, now_ns=now_ns)
+    addresses.finish(now_ns=now_ns)
+
+
+def _reclaim(p: Parts, rival: Holder, client: ClientId, now_ns: int) -> None:
+    p.reclaim.left_to_us(client, rival, now_ns=now_ns)
+
+
+def _replicate(p: Parts, *, now_ns: int) -> None:
+    """Send changed records, with the rules that apply just before and after that."""
+    p.rules.before_copies(now_ns=now_ns)
+    for to, message in p.replicator.flush(is_taking_over=p.coordinator.is_busy(now_ns=now_ns), now_ns=now_ns):
+        p.outbox.send(to, message)
+    p.rules.after_copies(now_ns=now_ns)
+
+
+def _drop_decoded_copies(p: Parts) -> None:
+    if not p.cases.has_takeovers:
+        p.store.forget_read()
+
+
+def _audit_returned(p: Parts, member: ChangedMember) -> None:
+    if (instance := p.members.holder(member.name)) is not None:
+        p.anti_entropy.gateway_alive(instance, now_ns=member.now_ns)
+
+
+def _follow_eligibility(p: Parts, *, now_ns: int) -> None:
+    """Retry the takeovers that have become possible, and report which clients can or cannot fail over."""
+    for client in p.eligibility.take_able():
+        p.takeovers.try_again(client, now_ns=now_ns)
+    p.eligibility_reports.finish(now_ns=now_ns)
+
+
+def _sync_message_ids(p: Parts, *, now_ns: int) -> None:
+    """Note which requests this run makes the IKE daemon send, then correct the message IDs it expects."""
+    for effect in p.outbox.effects:
+        if isinstance(effect, _REKEYS):
+            if (ours := p.cases.ours(effect.client)) is not None:
+                p.message_id_sync.asks(ours, now_ns=now_ns)
+        elif isinstance(effect, RestoreClient) and (ours := p.cases.ours(effect.client)) is not None:
+            p.message_id_sync.restoring(ours, effect.state.ike_sa)
+    p.message_id_sync.finish(now_ns=now_ns)

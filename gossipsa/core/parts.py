@@ -1,0 +1,246 @@
+"""Constructs the parts of the core that deal with clients, and connects them to each other.
+
+A new part is created here and gets one entry in `part_table.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from random import Random
+
+from gossipsa.addresses.service_addresses import ServiceAddresses
+from gossipsa.calls.told_addresses import ToldAddresses
+from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.outbox import Outbox
+from gossipsa.core.peers import Peers
+from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.timers import Backlog
+from gossipsa.doors.open_doors import OpenDoors
+from gossipsa.identifiers import ClientId, Holder, IpAddress
+from gossipsa.leases.address_book import AddressBook
+from gossipsa.leases.kept_addresses import KeptAddresses
+from gossipsa.message_ids.used import UsedMessageIds
+from gossipsa.message_ids.windows import IkeWindows
+from gossipsa.movability.fitness import Fitness
+from gossipsa.movability.news import Movability
+from gossipsa.movability.protection import Protection
+from gossipsa.moves.called_owners import CalledOwners
+from gossipsa.moves.calls_back import CallsBack
+from gossipsa.moves.handovers import Handovers
+from gossipsa.moves.planned_moves import PlannedMoves
+from gossipsa.moves.stray_clients import StrayClients
+from gossipsa.replication.audit import Audited, Auditor
+from gossipsa.replication.audits import Audits
+from gossipsa.replication.lane_ledger import LaneLedger
+from gossipsa.replication.replicator import Replicator
+from gossipsa.replication.store import RecordStore
+from gossipsa.restart.adoption import Adoption
+from gossipsa.restart.returns import Returns
+from gossipsa.restart.unused_routes import UnusedRoutes
+from gossipsa.takeover.announcer import Announcer
+from gossipsa.takeover.cases import Cases
+from gossipsa.takeover.conflict import Conflicts
+from gossipsa.takeover.connections import Connections
+from gossipsa.takeover.coordinator import Coordinator
+from gossipsa.takeover.dead_gateways import LeftGateways
+from gossipsa.takeover.installing import Removals
+from gossipsa.takeover.kept_records import KeptRecords
+from gossipsa.takeover.notices import Notices
+from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.takeover.own_clients import OwnClients
+from gossipsa.takeover.part import Shared
+from gossipsa.tickets.awaited_keys import AwaitedKeys
+from gossipsa.tickets.given_keys import GivenKeys
+from gossipsa.tickets.newcomers import Newcomers
+from gossipsa.tickets.standing_by import StandingBy
+from gossipsa.tickets.tickets import Tickets
+from gossipsa.wire.keyring import Keyring
+
+
+class Parts:
+    """Every part that deals with clients, as an attribute. The arguments are those of `Clients`."""
+
+    def __init__(
+        self,
+        *,
+        me: Holder,
+        settings: GatewaySettings,
+        keyring: Keyring,
+        peers: Peers,
+        ledger: LaneLedger,
+        store: RecordStore,
+        replicator: Replicator,
+        given_keys: GivenKeys,
+        outbox: Outbox,
+        random: Random,
+        entropy: Callable[[int], bytes],
+        called_owners: tuple[Holder, ...],
+    ) -> None:
+        self.members = peers
+        self.store = store
+        self.replicator = replicator
+        self.outbox = outbox
+        self.has_joined = False
+        """True once this gateway has learned all members of the mesh."""
+        self.backlog = Backlog()
+        self.cases = Cases(replicator)
+        self.anti_entropy = Audits(
+            auditor=Auditor(
+                replicator=replicator,
+                interval_ns=settings.replication.audit_interval_ns,
+                entropy=entropy,
+            ),
+            audited=Audited(store),
+            outbox=outbox,
+        )
+        self.redirected_owners = CalledOwners(outbox=outbox, earlier=called_owners)
+        self.service_addresses = ServiceAddresses(
+            me=me,
+            settings=settings,
+            peers=peers,
+            copies=replicator,
+            awaited=self._awaited,
+            outbox=outbox,
+            entropy=entropy,
+        )
+        told_addresses = self.advertised_addresses = ToldAddresses(
+            me=me.gateway,
+            own=settings.ike_addresses,
+            translated=settings.translated_ike_addresses,
+            peers=peers,
+            places=self.service_addresses.places,
+        )
+        shared = Shared(
+            me=me,
+            settings=settings,
+            peers=peers,
+            cases=self.cases,
+            replicator=replicator,
+            store=store,
+            ledger=ledger,
+            told_addresses=told_addresses,
+            notices=Notices(peers=peers, outbox=outbox),
+            backlog=self.backlog,
+            outbox=outbox,
+            random=random,
+            entropy=entropy,
+        )
+        self.pinholes = OpenDoors(
+            store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
+        )
+        self.protection = Protection(
+            addresses=told_addresses,
+            doors=self.pinholes,
+            first_standby=self.service_addresses.places.first_standby,
+        )
+        self.announcer = Announcer(shared)
+        standing_by = StandingBy()
+        self.coordinator = Coordinator(
+            shared,
+            announcer=self.announcer,
+            calls_client_of=self.redirected_owners.add,
+            open_doors=self.pinholes,
+            awaits_clients_of=standing_by.has_any_of,
+        )
+        takeovers = self.takeovers = self.coordinator.takeovers
+        self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
+        self.rekeys = PacedRekeys(shared)
+        self.ceilings = RaisedCeilings(shared)
+        removals = self.removals = Removals(shared)
+        conflicts = Conflicts(shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals)
+        connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
+        self.address_book = AddressBook(shared)
+        self.kept_addresses = KeptAddresses(outbox)
+        self.own_clients = OwnClients(
+            shared,
+            coordinator=self.coordinator,
+            conflicts=conflicts,
+            connections=connections,
+            leased=self.address_book.check,
+        )
+        self.kept_records = KeptRecords(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            conflicts=conflicts,
+            removals=removals,
+            connections=connections,
+        )
+
+        used = self.used_message_ids = UsedMessageIds(shared)
+        self.message_id_sync = IkeWindows(shared, used_message_ids=used)
+
+        self.reclaim = CallsBack(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
+        self.handovers = Handovers(
+            shared, conflicts=conflicts, removals=removals, used_message_ids=used, calls_back=self.reclaim
+        )
+        self.planned_moves = PlannedMoves(shared, handovers=self.handovers)
+        self.stray_clients = StrayClients(
+            shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
+        )
+
+        self.tickets = Tickets(
+            me=me,
+            keyring=keyring,
+            peers=peers,
+            given_keys=given_keys,
+            standing_by=standing_by,
+            store=store,
+            cases=self.cases,
+            replicator=replicator,
+            coordinator=self.coordinator,
+            outbox=outbox,
+            entropy=entropy,
+        )
+        self.awaited_keys = AwaitedKeys(shared)
+        self.newcomers = Newcomers(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            conflicts=conflicts,
+            connections=connections,
+            calls_back=self.reclaim,
+        )
+
+        self.eligibility = Fitness(shared)
+        self.eligibility_reports = Movability(shared)
+
+        self.unused_routes = UnusedRoutes(outbox)
+        self.recovery_source = Returns(shared)
+        self.adoption = Adoption(
+            shared,
+            keyring=keyring,
+            coordinator=self.coordinator,
+            removals=removals,
+            announcer=self.announcer,
+            own_clients=self.own_clients,
+            connections=connections,
+            used_message_ids=used,
+            rekeys=self.rekeys,
+        )
+        self.rules = JointRules(
+            shared,
+            adoption=self.adoption,
+            announcer=self.announcer,
+            calls_back=self.reclaim,
+            ceilings=self.ceilings,
+            connections=connections,
+            newcomers=self.newcomers,
+            rekeys=self.rekeys,
+        )
+
+    def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
+        """Release a client whose service address has moved: its new holder takes over from the copy."""
+        owned = self.replicator.get(client)
+        if owned is not None and not self.service_addresses.places.is_here(
+            owned.record.state.ike_sa.local.address
+        ):
+            self.service_addresses.let_go(owned, now_ns=now_ns)
+            self.adoption.lost(client, owned.record.epoch)
+
+    def _is_being_taken(self, client: ClientId) -> bool:
+        """Return True if this gateway has begun to take the client over."""
+        return self.coordinator.state_of(client) is not None
+
+    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...], int]]:
+        return self.coordinator.awaited()
