@@ -27,7 +27,7 @@ from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.takeover.messages import OfferAnswer, OfferOutcome
 from gossipsa.takeover.numbers import RaisedCeilings
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import IN_MOVE, Event, State
+from gossipsa.takeover.states import Event, State
 
 _UNTAKEN_MAX = 8
 """A client that has yet to take more requests is called by no further ones."""
@@ -53,9 +53,7 @@ class CallsBack(Part):
         self._due: dict[ClientId, Case] = {}
         """Those whose time has come, and that wait for room."""
         self._deadlines.on(Due.CALL_BACK, lambda case, _: self._hurry(case))
-        self._cases.when_entered(State.RECALLING, self._recall)
-        self._cases.when_waited(State.RECALLING, self._send_redirect)
-        self._cases.when_entered(State.OURS, self._keep, since=IN_MOVE)
+        self._cases.attach(self, "reclaims")
 
     @property
     def has_room(self) -> bool:

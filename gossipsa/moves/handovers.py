@@ -67,15 +67,7 @@ class Handovers(Part):
         self._chosen: dict[ClientId, Case] = {}
         self._offers: dict[GatewayName, list[Offer]] = {}
 
-        cases = self._cases
-        cases.when_left(State.CHOSEN, lambda case: self._chosen.pop(case.client))
-        cases.when_entered(State.OFFERED, self._reserve)
-        cases.when_waited(State.OFFERED, self._offer_again)
-        cases.when_entered(State.MOVING, self._await_target)
-        cases.when_waited(State.MOVING, self._lose_target)
-        cases.when_entered(State.LEAVING, self._let_go)
-        cases.when_waited(State.LEAVING, self._lose_target)
-        cases.when_entered(State.KEPT, self._take_out, since=(State.LEAVING,))
+        self._cases.attach(self, "handovers")
 
     def __len__(self) -> int:
         """Clients that are to be moved, or being moved, or not quite gone."""
@@ -146,6 +138,9 @@ class Handovers(Part):
             case OfferOutcome.SERVING:
                 case.handover.serves = True
                 self._cases.fire(case, Event.SERVING, now_ns=now_ns)
+
+    def _dequeue(self, case: Case) -> None:
+        del self._chosen[case.client]
 
     def _reserve(self, case: Case, now_ns: int) -> None:
         handover = case.handover

@@ -1,14 +1,14 @@
-"""All cases of this gateway: the table of states.py at work, one heap of deadlines, and what has changed.
+"""Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
-Parts say once, when they are made, what they do when a client enters a state and when it has waited in it.
-Whoever learns of something fires an event. At the end of the run `core/joint_rules.py` looks at every case
-that has changed, whatever changed it.
+A part that learns something about a client fires an event. `Cases` makes the transition and calls the actions
+that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that changed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
+from typing import Any
 
 from gossipsa.core.timers import Timers
 from gossipsa.identifiers import ClientId, GatewayName
@@ -18,7 +18,7 @@ from gossipsa.replication.owned_record import OwnedRecord
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import Replicator
 from gossipsa.takeover.case import Attempt, Case, Handover
-from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
+from gossipsa.takeover.states import ACTIONS, IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 
 REMEMBERED_MAX = 65_536
 """Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
@@ -34,7 +34,7 @@ class Due(IntEnum):
     """What is done with a client when the time has come."""
 
     STATE = auto()
-    """It has waited long enough in its state: see `Cases.when_waited`."""
+    """The timeout of the client's state: see `states.ACTIONS`."""
     CONTEST = auto()
     """conflict.py: it has said nothing since another gateway owns it too, and is yielded."""
     CALL_BACK = auto()
@@ -113,18 +113,36 @@ class Cases:
     def __iter__(self) -> Iterator[Case]:
         return iter(self._cases.values())
 
-    # What parts do
+    # Actions
+
+    def attach(self, part: object, name: str) -> None:
+        """Bind the actions that `states.ACTIONS` lists under `name` to the methods of `part`."""
+        prefix = f"{name}."
+
+        def method(action: str | None) -> Any:
+            return (
+                getattr(part, action.removeprefix(prefix)) if action and action.startswith(prefix) else None
+            )
+
+        for state, actions in ACTIONS.items():
+            for before, action in ((None, actions.enter), *actions.enter_from.items()):
+                if enter := method(action):
+                    self.when_entered(state, enter, since=(before,))
+            if timeout := method(actions.timeout):
+                self.when_waited(state, timeout)
+            if leave := method(actions.leave):
+                self.when_left(state, leave)
 
     def when_entered(self, state: State, action: Action, *, since: Iterable[State | None] = (None,)) -> None:
-        """`since`: from which states, if not from any that nobody names."""
+        """Set `Actions.enter`, or `Actions.enter_from` for the previous states in `since`."""
         self._entered.update({(before, state): action for before in since})
 
     def when_waited(self, state: State, action: Action) -> None:
-        """When the time of `wait` has come."""
+        """Set `Actions.timeout`."""
         self._waited[state] = action
 
     def when_left(self, state: State, action: Callable[[Case], object]) -> None:
-        """For queues and slots, of which a client has a place while it is in a state."""
+        """Set `Actions.leave`."""
         self._left[state] = action
 
     # Finding them

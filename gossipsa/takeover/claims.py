@@ -49,8 +49,7 @@ class Claims(Part):
         """How long each holder took to answer last: who has much to do is slow, and not gone."""
         self._at_work_until_ns: dict[GatewayName, int] = {}
         """Of takers of very many clients."""
-        self._cases.when_entered(State.CLAIMING, self._claim)
-        self._cases.when_waited(State.CLAIMING, self._go_on_unanswered)
+        self._cases.attach(self, "claims")
 
     # Ours
 

@@ -1,4 +1,4 @@
-"""Whose a client is, as this gateway sees it: its states, and the one table by which they change.
+"""The failover state machine of one client: its states, its transitions, and the actions of each state.
 
 A client is another gateway's:
 
@@ -28,13 +28,15 @@ It is being moved by plan, or called back (`moves`):
     leaving      the target owns the client, and our SAs carry what is still sent through us until it serves
     recalling    the client may have obeyed a gateway that does not serve it, and is told to stay
 
-`Cases.fire` alone changes a state. An event that a state does not have changes nothing there.
+Only `Cases` changes a state. TRANSITIONS gives the next state for each event; an event that is not listed for
+a state is ignored there. ACTIONS, below it, gives the methods that run in each state.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum
+from typing import NamedTuple
 
 
 class _Key(Enum):
@@ -236,3 +238,47 @@ AT_TARGET = frozenset({State.OFFERED, State.MOVING})
 """The target has our consent to own the client."""
 
 IN_MOVE = AT_TARGET | {State.CHOSEN, State.LEAVING, State.RECALLING}
+
+
+class Actions(NamedTuple):
+    """What runs in one state. "claims._claim" is the method `_claim` of the part that called
+    `Cases.attach(self, "claims")`. The methods are named in text because their modules import this one."""
+
+    enter: str | None = None
+    """Runs when a client enters the state, unless `enter_from` lists the previous state."""
+    enter_from: Mapping[State, str] = {}
+    """Runs instead of `enter`, depending on the previous state."""
+    timeout: str | None = None
+    """Runs when the time given to `Cases.wait` has come and the client is still in the state."""
+    leave: str | None = None
+    """Runs when a client leaves the state, to free its place in a queue or its slot."""
+
+
+ACTIONS: Mapping[State, Actions] = {
+    State.KEPT: Actions(
+        enter_from={**dict.fromkeys(IN_TAKEOVER, "takeovers._end"), State.LEAVING: "handovers._take_out"}
+    ),
+    State.WAITING: Actions(
+        enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._wait"),
+        timeout="takeovers._take_turn_unless_others_do",
+        leave="takeovers._stop_awaiting_room",
+    ),
+    State.CLAIMING: Actions(enter="claims._claim", timeout="claims._go_on_unanswered"),
+    State.QUEUED: Actions(enter="takeovers._enqueue", leave="takeovers._dequeue"),
+    State.INSTALLING: Actions(enter="takeovers._install"),
+    State.REDIRECTING: Actions(
+        enter="takeovers._redirect", timeout="takeovers._send_redirect", leave="takeovers._free_slot"
+    ),
+    State.ACTIVATING: Actions(enter="takeovers._commit"),
+    State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._retry"),
+    State.REMOVING: Actions(enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._give_back"}),
+    State.HELD: Actions(enter="takeovers._hold", timeout="takeovers._retry_or_give_up"),
+    State.OURS: Actions(
+        enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._serve") | dict.fromkeys(IN_MOVE, "reclaims._keep")
+    ),
+    State.CHOSEN: Actions(leave="handovers._dequeue"),
+    State.OFFERED: Actions(enter="handovers._reserve", timeout="handovers._offer_again"),
+    State.MOVING: Actions(enter="handovers._await_target", timeout="handovers._lose_target"),
+    State.LEAVING: Actions(enter="handovers._let_go", timeout="handovers._lose_target"),
+    State.RECALLING: Actions(enter="reclaims._recall", timeout="reclaims._send_redirect"),
+}

@@ -21,7 +21,7 @@ from gossipsa.takeover.late_rekeys import LateRekeys
 from gossipsa.takeover.messages import OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
-from gossipsa.takeover.states import IN_TAKEOVER, INSTALLED, Event, State
+from gossipsa.takeover.states import INSTALLED, Event, State
 from gossipsa.takeover.turns import InstallQueue, Turns
 
 _BEGUN_AT_ONCE = 16
@@ -68,25 +68,7 @@ class Takeovers(Part):
         self._answered_call_ns = -1
         """When that one was called."""
 
-        cases = self._cases
-        cases.when_entered(State.WAITING, self._wait, since=IN_TAKEOVER)
-        cases.when_waited(State.WAITING, self._take_turn_unless_others_do)
-        cases.when_left(State.WAITING, lambda case: self._unclaimed.discard(case.client))
-        cases.when_entered(State.QUEUED, lambda case, _: self._line_up(self._queue, case))
-        cases.when_left(State.QUEUED, lambda case: self._queue.discard(case.client))
-        cases.when_entered(State.INSTALLING, self._install)
-        cases.when_entered(State.REDIRECTING, self._redirect)
-        cases.when_waited(State.REDIRECTING, self._send_redirect)
-        cases.when_left(State.REDIRECTING, lambda case: self._calling.pop(case.client, None))
-        cases.when_entered(State.ACTIVATING, self._commit)
-        cases.when_entered(State.OURS, self._serve, since=IN_TAKEOVER)
-        cases.when_entered(State.YIELDED, self._yield)
-        cases.when_waited(State.YIELDED, self._retry)
-        cases.when_entered(State.REMOVING, self._remove)
-        cases.when_entered(State.REMOVING, self._give_back, since=(State.ACTIVATING,))
-        cases.when_entered(State.HELD, self._hold)
-        cases.when_waited(State.HELD, self._retry_or_give_up)
-        cases.when_entered(State.KEPT, self._end, since=IN_TAKEOVER)
+        self._cases.attach(self, "takeovers")
 
     # Beginnings
 
@@ -181,6 +163,18 @@ class Takeovers(Part):
 
     def _line_up(self, queue: InstallQueue, case: Case) -> None:
         queue.add(case.client, activity=self._store.activity(case.client))
+
+    def _enqueue(self, case: Case, _: int) -> None:
+        self._line_up(self._queue, case)
+
+    def _dequeue(self, case: Case) -> None:
+        self._queue.discard(case.client)
+
+    def _stop_awaiting_room(self, case: Case) -> None:
+        self._unclaimed.discard(case.client)
+
+    def _free_slot(self, case: Case) -> None:
+        self._calling.pop(case.client, None)
 
     def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
         client = queue.first()
@@ -301,7 +295,7 @@ class Takeovers(Part):
         attempt.sendings += 1
         is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_call_ns
         if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
-            self._calling.pop(case.client, None)
+            self._free_slot(case)
         remotes = [redirect.remote]
         if doors := self._open_doors.of(case.client, now_ns=now_ns):
             assert attempt.record is not None
