@@ -62,17 +62,16 @@ class JointRules(Part):
             self._ceilings.use_known(case, now_ns)  # J2
             rival = case.whereabouts.to_ask
             if rival is not None and case.in_takeover is None:  # J3
-                case.whereabouts.to_ask = None
+                case.whereabouts.check_started()
                 self._calls_back.ask(case, rival, now_ns=now_ns)
             if case.claims is not None and not self._is_of_copy(case.client, case.claims):
-                case.claims = None
+                case.forget_claims()
             self._cases.close_if_over(case)  # J9
 
     def before_copies(self, *, now_ns: int) -> None:
         """Before replicas are told what is new."""
         for case in self._cases.changed():
-            if case.twin is not None:  # J5
-                twin, case.twin = case.twin, None
+            if (twin := case.take_twin()) is not None:  # J5
                 self._end_twin(twin, now_ns)
         for client in self._replicator.take_succeeded():
             if (ours := self._cases.ours(client)) is not None:

@@ -102,7 +102,7 @@ class UsedMessageIds(Part):
             was_called: False if nobody can have called it away.
             is_told: False if our IKE daemon is yet to hear which message IDs are used.
         """
-        case.behind = Behind(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
+        case.track_outstanding(Behind(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS))
         self._note(case, redirect)
         self.send(case, now_ns)
 
@@ -116,15 +116,19 @@ class UsedMessageIds(Part):
         if known > first.message_id + RESERVED:
             # The last one may be a request of the IKE daemon's own, which must not hear the answer to one of
             # ours. If it is not, the next one of the IKE daemon goes unanswered, and it is made up for then.
-            case.ike_window = IkeWindow(
-                ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=expected_when_found(case)
+            case.track_window(
+                IkeWindow(
+                    ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=expected_when_found(case)
+                )
             )
             self.fill(case, range(first.message_id, known - 1), now_ns=now_ns)
         elif (redirect := self.stay_here(case, (first.message_id,), was_called=True)) is not None:
             # First the IKE daemon gets the time to say that it has asked something above these.
             # mark: untaken-requests-resent
             redirect.lead_to(known)
-            case.behind = Behind(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
+            case.track_outstanding(
+                Behind(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
+            )
             self.send(case, now_ns)
 
     def fill(self, case: Case, message_ids: range, *, is_first_known: bool = False, now_ns: int) -> None:
@@ -188,7 +192,7 @@ class UsedMessageIds(Part):
     def resume(self, case: Case) -> Redirect | None:
         """The redirect that a client is behind with on its IKE_SA, if any: the caller goes on with it."""
         self._deadlines.cancel(Due.UNTAKEN, case)
-        behind, case.behind = case.behind, None
+        behind = case.take_outstanding()
         return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
 
     def ike_received(self, case: Case, header: Header, data: bytes, *, now_ns: int) -> bool:
@@ -210,7 +214,7 @@ class UsedMessageIds(Part):
     def begin_again(self, case: Case, *, now_ns: int) -> None:
         """A client is in reach, or is heard elsewhere: it is asked as often as at first."""
         if case.behind is not None:
-            case.behind.sendings = 0
+            case.behind.restart_sendings()
             self.send(case, now_ns)
 
     def send(self, case: Case, now_ns: int) -> None:
@@ -220,11 +224,11 @@ class UsedMessageIds(Part):
             return
         redirect, ike_sa = behind.redirect, case.ike_sa
         if behind.is_untold and now_ns >= behind.told_ns:
-            behind.is_untold = False
+            behind.ike_daemon_checked()
             if ike_sa.spis == redirect.spis and ike_sa.message_id_initiator <= redirect.end_message_id:
                 self._tell(case, redirect)
                 # mark: ike-daemon-told-of-skipped-ids
-                behind.told_ns = now_ns + _TELLING_NS
+                behind.pause(until_ns=now_ns + _TELLING_NS)
         # mark: request-waits-for-ike-daemon
         if now_ns < behind.told_ns:
             self._deadlines.set(Due.UNTAKEN, case, behind.told_ns)
@@ -244,7 +248,7 @@ class UsedMessageIds(Part):
         wait_ns = (
             waits_ns[behind.sendings] if behind.sendings < len(waits_ns) else self._settings.hold_retry_ns
         )
-        behind.sendings += 1
+        behind.count_sending()
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
     def _note(self, case: Case, redirect: Redirect) -> None:

@@ -62,7 +62,7 @@ class IkeWindows(Part):
         """The IKE daemon, started anew, is given a client. What the one before it asked last may be lost."""
         # mark: last-request-may-be-missed
         if ike_sa.message_id_initiator:
-            case.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator)
+            case.track_window(IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator))
 
     def found(self, case: Case, *, now_ns: int) -> None:
         """The IKE daemon tells of a client that is new to us. One without CHILD_SAs that we could know was
@@ -70,20 +70,22 @@ class IkeWindows(Part):
         ike_sa = case.ike_sa
         if case.record.state.is_bare and ike_sa.message_id_initiator:
             asked = ike_sa.message_id_initiator - 1
-            case.ike_window = IkeWindow(ike_sa=ike_sa.spis, first_asked=asked, answered=asked, is_found=True)
+            case.track_window(IkeWindow(ike_sa=ike_sa.spis, first_asked=asked, answered=asked, is_found=True))
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _REKEY_OF_ALL_NS)
 
     def has(self, case: Case) -> None:
         """The IKE daemon has a client from its record."""
         ike_sa, before = case.ike_sa, case.window
         is_found = before is not None and before.is_found
-        case.ike_window = IkeWindow(
-            ike_sa=ike_sa.spis,
-            first_asked=before.first_asked if before is not None and not is_found else None,
-            left_out=before.left_out if before is not None and not is_found else None,
-            answered=ike_sa.message_id_initiator,
-            expected=ike_sa.message_id_responder,
-            is_found=is_found,
+        case.track_window(
+            IkeWindow(
+                ike_sa=ike_sa.spis,
+                first_asked=before.first_asked if before is not None and not is_found else None,
+                left_out=before.left_out if before is not None and not is_found else None,
+                answered=ike_sa.message_id_initiator,
+                expected=ike_sa.message_id_responder,
+                is_found=is_found,
+            )
         )
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare:
@@ -96,9 +98,9 @@ class IkeWindows(Part):
             # An earlier boot may have known of a request that the client has missed.
             window = _begin(case, now_ns)
             # mark: unanswered-request-recovered
-            window.first_asked = case.ike_sa.message_id_initiator or None
+            window.await_answer_to(case.ike_sa.message_id_initiator or None)
         if window is not None:
-            window.told_ns = now_ns + _ASKING_NS
+            window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
 
     def changed(self, case: Case, *, now_ns: int) -> None:
         """The IKE daemon tells of a client: perhaps that it has asked it something."""
@@ -109,7 +111,7 @@ class IkeWindows(Part):
             return
         ike_sa = case.ike_sa
         if window.is_found and not case.record.state.is_bare:
-            window.first_asked = None
+            window.await_answer_to(None)
         # mark: client-ahead-again
         if window.taken_below(ike_sa.message_id_responder):
             self._ask_again(case)
@@ -143,14 +145,14 @@ class IkeWindows(Part):
             if window and header.message_id >= window.first_unanswered and is_authentic(data, ike_sa):
                 self._hear_answer(case, window, header.message_id, now_ns)
         elif _is_ignored(case, header.message_id) and is_authentic(data, ike_sa):
-            (window or _begin(case, now_ns)).ignored = header.message_id
+            (window or _begin(case, now_ns)).note_ignored(header.message_id)
             if not self._deadlines.has(Due.IGNORED, case):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _ASKING_NS)
         elif window is not None and window.made_up_ns is not None:
             is_overdue = now_ns >= window.made_up_ns + _ANSWER_NS and not case.is_contested
             # mark: recent-request-overdue
             if is_overdue and is_recent_request(header, data, ike_sa):
-                window.made_up_ns = None
+                window.note_resent(None)
                 self._used_message_ids.leap(case, now_ns=now_ns)
 
     def hear_from(self, case: Case, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> None:
@@ -163,12 +165,12 @@ class IkeWindows(Part):
 
     def _hear_answer(self, case: Case, window: IkeWindow, message_id: int, now_ns: int) -> None:
         if window.first_asked is not None and message_id >= window.first_asked:
-            window.first_asked = window.left_out = None
+            window.stop_doubting()
             self._deadlines.cancel(Due.UNANSWERED, case)
         if message_id >= window.answered:
-            window.answered, window.made_up_ns = message_id + 1, None
+            window.note_answer(message_id)
             # It may have asked something more at once.
-            window.told_ns = now_ns + _ASKING_NS
+            window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
 
     # What is done about it
 
@@ -185,7 +187,7 @@ class IkeWindows(Part):
             asked = case.ike_sa.message_id_initiator - 1
             # mark: skipped-requests-recovered
             lost = range(max(0, asked - LEFT_OUT_MAX), asked)
-            window.made_up_ns = now_ns
+            window.note_resent(now_ns)
         elif window.left_out is None:
             lost = range(window.first_asked - 1, window.first_asked)
         elif case.behind is None:
@@ -193,7 +195,7 @@ class IkeWindows(Part):
         else:
             # They are among what it is being sent.
             return
-        window.first_asked = window.left_out = None
+        window.stop_doubting()
         if lost:
             # mark: lost-requests-filled
             self._used_message_ids.fill(case, lost, is_first_known=True, now_ns=now_ns)
@@ -219,13 +221,14 @@ class IkeWindows(Part):
 
 def _begin(case: Case, now_ns: int) -> IkeWindow:
     """Of a client that was in step so far, and answers in a moment if the IKE daemon is asking it."""
-    case.ike_window = IkeWindow(
+    window = IkeWindow(
         ike_sa=case.ike_sa.spis,
         answered=case.ike_sa.message_id_initiator,
         expected=expected_when_found(case),
         told_ns=now_ns + _ANSWER_NS,
     )
-    return case.ike_window
+    case.track_window(window)
+    return window
 
 
 def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
@@ -234,12 +237,12 @@ def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
     ahead = case.ike_sa.message_id_initiator - by_record.message_id
     is_same = case.ike_sa.spis == by_record.spis
     if ahead or not is_same:
-        case.installed.found_asking = None
+        case.installed.ike_daemon_moved_on()
     if is_same and ahead in (RESERVED, RESERVED + 1) and case.behind is None and case.in_move is None:
         window = case.window or _begin(case, now_ns)
         if window.first_asked is None:
             # mark: unreplicated-skipped-ids
-            window.left_out, window.first_asked = by_record.message_id, by_record.message_id + RESERVED
+            window.doubt_skipped(range(by_record.message_id, by_record.message_id + RESERVED))
 
 
 def _may_be_answered(case: Case) -> bool:

@@ -65,7 +65,7 @@ class CallsBack(Part):
     def hear_of_call(self, case: Case, sender: Holder, answer: OfferAnswer, *, now_ns: int) -> None:
         """Word of a gateway that takes over, or took over, a client which we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
-            case.open_call = Call(sender, answer.next_message_id)
+            case.note_open_call(Call(sender, answer.next_message_id))
         elif answer.outcome is OfferOutcome.GAVE_UP:
             self.left_to_us(
                 case.client,
@@ -112,9 +112,9 @@ class CallsBack(Part):
         if handover is None:
             asking = Handover(rival.holder, rival=rival, is_called=False)
             self._cases.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
-        elif handover.rival is None or handover.rival.epoch < rival.epoch:
+        else:
             # It is asked already, or will be if the target does not take it.
-            handover.rival = rival
+            handover.meet(rival)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return now_ns if self._due and self.has_room else None
@@ -126,7 +126,7 @@ class CallsBack(Part):
             if case.state is State.ACTIVATING:
                 self._deadlines.set(Due.CALL_BACK, case, now_ns + _ACTIVATION_NS)
                 continue
-            call, case.ended_call = case.ended_call, None
+            call = case.take_ended_call()
             self._cases.note_changed(case)
             if call is None or not case.is_ours or self._is_here(case, call):
                 continue
@@ -141,15 +141,16 @@ class CallsBack(Part):
 
     def _end_call(self, case: Case, call: Call) -> None:
         """The taker left the client to us. Of each taker the first word counts."""
-        known, case.open_call = case.ended_call, None
+        known = case.ended_call
+        case.note_open_call(None)
         if known is None or (call.was_told and not known.was_told):
-            case.ended_call = call
+            case.note_ended_call(call)
             self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
         elif call.was_told and call.taker != known.taker:
             # That the client was heard since the first call says nothing of this one.
             # mark: second-redirect-raises-message-id
             next_message_id = max(call.next_message_id, known.next_message_id)
-            case.ended_call = msgspec.structs.replace(call, next_message_id=next_message_id)
+            case.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
         # mark: redirect-confirmed-later
         elif known.was_told and not call.was_told:
             # It was told to come, and is heard elsewhere: there is nothing to wait for.
@@ -184,11 +185,11 @@ class CallsBack(Part):
         # mark: reclaim-after-ike-rekey
         if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
             # The client has rekeyed since: nothing was left out on this IKE_SA.
-            handover.reserved = None
+            handover.drop_reservation()
         # mark: old-ike-sa-message-id-ignored
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway may speak of the IKE_SA before this one.
-            handover.next_message_id = 0
+            handover.note_next_message_id(0)
         message_ids = _expected_by(case, now_ns)
         end = max(message_ids) + 2
         earlier = handover.reserved or self._used_message_ids.resume(case)
@@ -202,8 +203,8 @@ class CallsBack(Part):
                 # mark: reclaim-covers-outstanding-requests
                 asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
                 message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
-        handover.redirect = self._used_message_ids.stay_here(
-            case, message_ids, earlier, was_called=handover.is_called
+        handover.reclaim_with(
+            self._used_message_ids.stay_here(case, message_ids, earlier, was_called=handover.is_called)
         )
         if handover.redirect is None:
             self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
@@ -221,8 +222,8 @@ class CallsBack(Part):
         if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
             self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
-        handover.sendings += 1
-        handover.unsent, wait_ns = sending
+        requests, wait_ns = sending
+        handover.queue_sending(requests)
         # Otherwise `activated` follows in any case.
         if not self._used_message_ids.skip(case, handover.redirect):
             self._send_unsent(case, until_ns=now_ns + wait_ns)
@@ -234,16 +235,15 @@ class CallsBack(Part):
     def _send_unsent(self, case: Case, *, until_ns: int) -> None:
         handover = case.handover
         assert handover.redirect is not None
-        for effect in handover.redirect.as_effects(handover.unsent or ()):
+        for effect in handover.redirect.as_effects(handover.take_unsent()):
             self._outbox.do(effect)
-        handover.unsent = None
         self._cases.wait(case, until_ns=until_ns)
 
     def activated(self, client: ClientId, *, now_ns: int) -> None:
         """Our IKE daemon has heard, or never will, which message ID is the next one."""
         case = self._cases.ours(client)
         if case is not None and case.in_move is not None:
-            case.handover.is_reserved = True
+            case.handover.reservation_applied()
             if case.handover.unsent is not None:
                 self._send_unsent(case, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
 
@@ -269,12 +269,12 @@ class CallsBack(Part):
             self._conflicts.give_up(case, rival, now_ns=now_ns)
             return
         if cause is not Event.CANCELLED:
-            case.whereabouts.stayed_ns = now_ns
+            case.whereabouts.stayed(now_ns)
         if redirect is not None:
             # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
                 # Else it was not looked for under the message IDs that another gateway's call leaves.
-                case.whereabouts.called_ns = now_ns
+                case.whereabouts.reclaimed(now_ns)
             if cause is Event.ANSWERED:
                 # The target may have taken the client, and not said so.
                 target = handover.target

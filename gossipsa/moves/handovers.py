@@ -133,10 +133,10 @@ class Handovers(Part):
             case OfferOutcome.REFUSED:
                 self._cases.fire(case, Event.REFUSED, now_ns=now_ns)
             case OfferOutcome.GAVE_UP:
-                case.handover.next_message_id = answer.next_message_id
+                case.handover.note_next_message_id(answer.next_message_id)
                 self._cases.fire(case, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
-                case.handover.serves = True
+                case.handover.target_serves()
                 self._cases.fire(case, Event.SERVING, now_ns=now_ns)
 
     def _dequeue(self, case: Case) -> None:
@@ -144,12 +144,12 @@ class Handovers(Part):
 
     def _reserve(self, case: Case, now_ns: int) -> None:
         handover = case.handover
-        handover.began_ns = now_ns
+        handover.begin(now_ns)
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
             known = case.ike_sa.message_id_initiator
-            handover.reserved = self._used_message_ids.reserve(case)
+            reserved = self._used_message_ids.reserve(case)
             # Those of an earlier offer may be left still: our IKE daemon is told nothing then.
-            handover.is_reserved = case.ike_sa.message_id_initiator == known
+            handover.reserve(reserved, is_applied=case.ike_sa.message_id_initiator == known)
         self._offer(case, now_ns)
 
     def _offer(self, case: Case, now_ns: int) -> None:
@@ -160,7 +160,7 @@ class Handovers(Part):
             # It does not know yet which message IDs are left to it.
             self._cases.wait(case, until_ns=now_ns + _RECORD_NS)
             return
-        handover.epoch = record.epoch
+        handover.offer(record.epoch)
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
         self._offers.setdefault(handover.target.gateway, []).append(offer)
         self._cases.wait(case, until_ns=now_ns + _OFFER_REPEAT_NS)

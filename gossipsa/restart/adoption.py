@@ -35,7 +35,7 @@ from gossipsa.replication.messages import (
 from gossipsa.replication.recall import Recall
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.replicator import CREATOR_CEILING
-from gossipsa.replication.sent_request import SentRequest, obeyed_later
+from gossipsa.replication.sent_request import obeyed_later
 from gossipsa.takeover.announcer import Announcer
 from gossipsa.takeover.case import Case
 from gossipsa.takeover.cases import REMEMBERED_MAX
@@ -269,7 +269,7 @@ class Adoption(Part):
         """
         case = self._cases.ours(client)
         if case is not None and case.record.epoch == epoch:
-            case.installed.is_lost = True
+            case.installed.lose()
             self.release_if_lost(case)
             if is_here and not self._replicator.keeps_copies:
                 self._forsaken[client] = None
@@ -373,14 +373,11 @@ class Adoption(Part):
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
         case = self._cases.own(adopted, former=self._holders(record))
-        case.installed.found_ns = now_ns
         ike_sa = record.state.ike_sa
-        case.installed.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
+        case.installed.adopt(ike_sa, now_ns)
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
             # mark: lost-answer-recovered
-            case.installed.found_expecting = SentRequest(
-                spis=ike_sa.spis, message_id=ike_sa.message_id_responder
-            )
+            case.installed.doubt_last_answer(ike_sa)
         self._outbox.report("client-adopted", client=record.client)
         self._outbox.do(route_of(case.record))
         if record.epoch.counter:

@@ -1,18 +1,21 @@
-"""One client, one case: all that this gateway knows of it, and is doing about it.
+"""The state that this gateway keeps for one client, and the only code that changes it.
 
-A case has three regions, each for one question:
+A `Case` is divided into regions, each a class that answers one question:
 
-    whose is it?                      `state` (states.py), and what belongs to that: `attempt` in a takeover,
-                                      `owned` while it is ours, `handover` in a move; `whereabouts`, calls
-                                      and `claims` for who else may have it
-    what have IKE daemon and kernel?  `installed`
-    which IKE requests are expected?  `ike_window` and `behind`
+    Who owns the client?                  `state` (states.py); `attempt` during a takeover, `owned` while
+                                          the client is ours, `handover` during a move; `whereabouts`,
+                                          the calls and `claims` for other gateways that may have it
+    What do IKE daemon and kernel have?   `installed`
+    Which IKE requests are expected?      `ike_window` and `behind`
 
-What belongs to a takeover, a move or an ownership ends with that, here and nowhere else: no part has to
-forget anything of a client. A copy of which nothing is open has no case; it stays packed in the store.
+Any part may read the fields, but only a region's own methods assign them (tests/takeover/test_writers.py
+checks this). The state of a takeover, a move or an ownership is reset here when that ends, so no other part
+has to clean up. A copy with no pending work has no case; it stays packed in the store.
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 import msgspec
 
@@ -115,6 +118,100 @@ class Attempt(msgspec.Struct, eq=False):
         """True if it is so old that others may hold the record in versions that were never seen here."""
         return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
 
+    @classmethod
+    def with_consent(cls, record: ClientRecord) -> Attempt:
+        """Return the attempt of a planned move."""
+        attempt = cls.of(record)
+        attempt.consented = True
+        return attempt
+
+    @classmethod
+    def after_late_rekey(cls, record: ClientRecord, redirect: Redirect) -> Attempt:
+        """Return the attempt that reinstalls an own client on the IKE_SA that `redirect` has reached."""
+        attempt = cls.of(record)
+        attempt.released, attempt.with_address, attempt.redirect = True, redirect.local.address, redirect
+        return attempt
+
+    def raise_epoch(self, known: Epoch, boot: BootId) -> None:
+        """Choose an epoch above `known`, above every known claim, and above this attempt's last one."""
+        self.epoch = Epoch.above(max(known.counter, self.promised.counter, self.epoch.counter), boot)
+
+    def use_numbers(self, ranges: dict[int, NumberRange]) -> None:
+        self.ranges = ranges
+
+    def use_record(self, record: ClientRecord) -> None:
+        self.record = record
+
+    def claim(self, replicas: dict[GatewayName, None], *, with_address: IpAddress | None) -> None:
+        self.asked, self.with_address = replicas, with_address
+
+    def claim_sent(self, now_ns: int) -> None:
+        self.claimed_ns = now_ns
+
+    def stop_waiting_for(self, replica: GatewayName) -> bool:
+        """Return True if it was the last replica whose answer to the claim was missing."""
+        if replica not in self.asked:
+            return False
+        del self.asked[replica]
+        return not self.asked
+
+    def yield_to(self, rival: GatewayName, epoch: Epoch) -> None:
+        self.rival, self.promised = rival, max(self.promised, epoch)
+
+    def rival_lost(self) -> None:
+        self.has_lost_rival = True
+
+    def forget_rival(self) -> None:
+        self.rival = None
+
+    def owner_released(self) -> None:
+        self.released = True
+
+    def end_consent(self) -> None:
+        self.consented = False
+
+    def supersede(self) -> None:
+        self.over = True
+
+    def fail(self, reason: str) -> None:
+        self.failure = reason
+
+    def forget_failure(self) -> None:
+        self.failure = ""
+
+    def defer_install(self, now_ns: int) -> None:
+        self.is_quiet, self.quiet_ns = True, now_ns
+
+    def listen_on(self, spis: tuple[IkeSpis, ...]) -> None:
+        """Only for `Cases.listen`, which also keeps the index."""
+        self.spis = spis
+
+    def note_inbound_spis(self, spis: tuple[int, ...]) -> None:
+        """Only for `Cases.note_inbound_spis`, which also keeps the index."""
+        self.inbound_spis = spis
+
+    def prepare(self, record: ClientRecord, redirect: Redirect) -> None:
+        """Start a new round of redirects, built from `record`."""
+        self.record, self.redirect, self.sendings = record, redirect, 0
+
+    def redirect_began(self, now_ns: int) -> None:
+        self.told, self.called_ns = True, now_ns
+
+    def count_sending(self) -> None:
+        self.sendings += 1
+
+    def heard_at(self, source: Endpoint) -> None:
+        """An authentic request came from `source`: send further redirects there."""
+        self.remote = source
+        if self.redirect is not None:
+            self.redirect.remote = source
+
+    def hold(self, *, until_ns: int) -> int:
+        """Return when the client is given up. Only the first call sets that time."""
+        if self.held_until_ns is None:
+            self.held_until_ns = until_ns
+        return self.held_until_ns
+
 
 class Handover(msgspec.Struct, eq=False):
     """A planned move, or a call back."""
@@ -155,6 +252,47 @@ class Handover(msgspec.Struct, eq=False):
         if self.rival is not None and self.rival.holder == gateway:
             self.rival = None
 
+    def begin(self, now_ns: int) -> None:
+        self.began_ns = now_ns
+
+    def reserve(self, reserved: Redirect | None, *, is_applied: bool) -> None:
+        """Leave message IDs to the target. `is_applied`: the IKE daemon skips them already."""
+        self.reserved, self.is_reserved = reserved, is_applied
+
+    def reservation_applied(self) -> None:
+        self.is_reserved = True
+
+    def drop_reservation(self) -> None:
+        self.reserved = None
+
+    def offer(self, epoch: Epoch) -> None:
+        self.epoch = epoch
+
+    def target_serves(self) -> None:
+        self.serves = True
+
+    def taken_by(self, target: Rival, last_record: ClientRecord) -> None:
+        self.left = (last_record, target)
+
+    def note_next_message_id(self, message_id: int) -> None:
+        self.next_message_id = message_id
+
+    def meet(self, rival: Rival) -> None:
+        """Of several rivals, the one with the highest epoch gets a client that does not answer."""
+        if self.rival is None or self.rival.epoch < rival.epoch:
+            self.rival = rival
+
+    def reclaim_with(self, redirect: Redirect | None) -> None:
+        self.redirect = redirect
+
+    def queue_sending(self, requests: tuple[bytes, ...]) -> None:
+        self.unsent = requests
+        self.sendings += 1
+
+    def take_unsent(self) -> tuple[bytes, ...]:
+        unsent, self.unsent = self.unsent, None
+        return unsent or ()
+
 
 class Contest(msgspec.Struct, frozen=True):
     """Another gateway owns the client too, and it has yet to decide."""
@@ -192,6 +330,50 @@ class Whereabouts(msgspec.Struct, gc=False):
         """True if it spoke to us after that time."""
         return self.heard_ns is not None and self.heard_ns > since_ns
 
+    def hear(self, now_ns: int) -> None:
+        self.heard_ns = now_ns
+
+    def note_heard_beside(self, connection: ClientId | None) -> None:
+        self.heard_beside = connection
+
+    def taken_over(self, record: ClientRecord, now_ns: int) -> None:
+        """The client has answered a redirect. `record` is its former owner's."""
+        self.taken, self.former, self.heard_ns = record, Holder(record.owner, record.epoch.boot), now_ns
+
+    def former_owner_reported(self) -> None:
+        self.former = None
+
+    def contest_with(self, rival: Rival, since_ns: int) -> None:
+        self.contest = Contest(rival, since_ns)
+
+    def end_contest(self) -> None:
+        self.contest = None
+
+    def end_contest_in_silence(self) -> None:
+        """The client sent nothing during the conflict, so what it sent earlier no longer counts."""
+        self.contest = self.heard_ns = None
+
+    def queue_check(self, rival: Rival) -> None:
+        self.to_ask = rival
+
+    def check_started(self) -> None:
+        self.to_ask = None
+
+    def note_older(self, connections: Iterable[ClientId]) -> None:
+        self.older = frozenset(connections)
+
+    def note_beside(self, connections: Iterable[ClientId]) -> None:
+        self.beside = frozenset(connections)
+
+    def reclaimed(self, now_ns: int) -> None:
+        self.called_ns = now_ns
+
+    def stayed(self, now_ns: int) -> None:
+        self.stayed_ns = now_ns
+
+    def note_source(self, source: Endpoint, *, recorded: Endpoint) -> None:
+        self.heard_at = (source, recorded)
+
 
 class Call(msgspec.Struct, frozen=True):
     """Another gateway, which took us for dead, has told the client to come."""
@@ -216,6 +398,17 @@ class OthersClaims(msgspec.Struct, eq=False):
     """Of each claimer that may be sending, its last claim."""
     raised: dict[int, int] = msgspec.field(default_factory=dict)
     """The highest ceilings that were claimed: those in the record, if it has no higher ones."""
+
+    def add(self, epoch: Epoch, ceilings: dict[int, int]) -> None:
+        """Record a granted claim and its ceilings, by outbound SPI."""
+        self.open[epoch.boot] = (epoch, ceilings)
+        for outbound_spi, ceiling in ceilings.items():
+            self.raised[outbound_spi] = max(ceiling, self.raised.get(outbound_spi, 0))
+
+    def end(self, epoch: Epoch) -> None:
+        """Forget a claim, unless the same gateway instance has made another one since."""
+        if self.open.get(epoch.boot, (None,))[0] == epoch:
+            del self.open[epoch.boot]
 
 
 # What have IKE daemon and kernel?
@@ -266,6 +459,80 @@ class Installed(msgspec.Struct, gc=False):
     rekeys_asked: dict[int, int] | None = None
     """By outbound SPI: how often `PacedRekeys` has asked the running IKE daemon to replace a key."""
 
+    def install(self, state: ClientState) -> None:
+        self.provisional, self.lost_by_ike_daemon = state, False
+
+    def uninstall(self) -> None:
+        self.provisional = None
+
+    def install_late(self) -> None:
+        self.is_late = True
+
+    def late_install_done(self) -> None:
+        self.is_late = False
+
+    def ike_daemon_restarted(self) -> None:
+        self.lost_by_ike_daemon = True
+
+    def end_takeover(self) -> None:
+        self.provisional = None
+        self.is_late = self.lost_by_ike_daemon = False
+
+    def adopt(self, ike_sa: IkeSa, now_ns: int) -> None:
+        """The client was recovered from the previous instance, with this IKE_SA in its record."""
+        self.found_ns = now_ns
+        self.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
+
+    def doubt_last_answer(self, ike_sa: IkeSa) -> None:
+        """The client may never have received the answer to its last request on this IKE_SA."""
+        self.found_expecting = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_responder)
+
+    def ike_daemon_moved_on(self) -> None:
+        self.found_asking = None
+
+    def lose(self) -> None:
+        self.is_lost = True
+
+    def block_keys(self, outbound_spis: Iterable[int]) -> None:
+        self.unusable = frozenset(outbound_spis)
+
+    def unblock_keys(self) -> None:
+        self.unusable = frozenset()
+
+    def wait_for_rekey(self, wait_ns: int) -> None:
+        self.rekey_wait_ns = wait_ns
+
+    def count_rekey_requests(self, counts: dict[int, int]) -> None:
+        self.rekeys_asked = counts or None
+
+    def raise_ceiling(self, outbound_spi: int, numbers: NumberRange, *, due_ns: int) -> None:
+        self.raising = {**(self.raising or {}), outbound_spi: (numbers, due_ns)}
+
+    def ceiling_raised(self, outbound_spi: int) -> None:
+        assert self.raising is not None
+        del self.raising[outbound_spi]
+
+    def end_ownership(self) -> None:
+        self.found_ns = self.found_expecting = self.found_asking = self.raising = None
+        self.is_lost, self.unusable = False, frozenset()
+
+    def leave_to(self, successor: Rival) -> None:
+        self.successor = successor
+
+    def release(self, record: ClientRecord) -> None:
+        self.released = Released(record.epoch, record.state.ike_sa.message_id_initiator)
+
+    def removed(self, counters: tuple[SaCounters, ...]) -> None:
+        """The SAs are gone. Keep their last counters if the client's next owner is still unknown."""
+        if self.successor is not None:
+            self.successor = None
+        elif self.released is not None:
+            self.released.counters = counters
+
+    def take_released(self) -> Released | None:
+        released, self.released = self.released, None
+        return released
+
 
 # Which IKE requests are expected?
 
@@ -306,6 +573,28 @@ class IkeWindow(msgspec.Struct, gc=False):
         """Answers to earlier requests say nothing new."""
         return self.answered if self.first_asked is None else min(self.first_asked, self.answered)
 
+    def await_answer_to(self, message_id: int | None) -> None:
+        self.first_asked = message_id
+
+    def doubt_skipped(self, message_ids: range) -> None:
+        """The previous instance may have skipped these message IDs without telling the client."""
+        self.left_out, self.first_asked = message_ids.start, message_ids.stop
+
+    def stop_doubting(self) -> None:
+        self.first_asked = self.left_out = None
+
+    def note_answer(self, message_id: int) -> None:
+        self.answered, self.made_up_ns = message_id + 1, None
+
+    def note_resent(self, at_ns: int | None) -> None:
+        self.made_up_ns = at_ns
+
+    def note_ignored(self, message_id: int) -> None:
+        self.ignored = message_id
+
+    def await_ike_daemon(self, *, until_ns: int) -> None:
+        self.told_ns = until_ns
+
 
 class Behind(msgspec.Struct, eq=False):
     """Requests of our own that the client was sent, and has yet to take."""
@@ -318,6 +607,18 @@ class Behind(msgspec.Struct, eq=False):
     """By then our IKE daemon has heard which message IDs are used: nothing is sent before."""
     is_untold: bool = False
     """True if it may never have heard: an earlier boot of ours died while it was telling."""
+
+    def count_sending(self) -> None:
+        self.sendings += 1
+
+    def restart_sendings(self) -> None:
+        self.sendings = 0
+
+    def ike_daemon_checked(self) -> None:
+        self.is_untold = False
+
+    def pause(self, *, until_ns: int) -> None:
+        self.told_ns = until_ns
 
 
 class Case(msgspec.Struct, eq=False, gc=False):
@@ -380,7 +681,7 @@ class Case(msgspec.Struct, eq=False, gc=False):
 
     def note_heard_at(self, source: Endpoint) -> None:
         """It counts until the IKE daemon tells of another address."""
-        self.whereabouts.heard_at = (source, self.ike_sa.remote)
+        self.whereabouts.note_source(source, recorded=self.ike_sa.remote)
 
     @property
     def window(self) -> IkeWindow | None:
@@ -421,8 +722,8 @@ class Case(msgspec.Struct, eq=False, gc=False):
     def end_what_is_over(self) -> None:
         """Of a takeover or a move."""
         if self.in_takeover is not None and self.state not in IN_TAKEOVER:
-            self.in_takeover = self.installed.provisional = None
-            self.installed.is_late = self.installed.lost_by_ike_daemon = False
+            self.in_takeover = None
+            self.installed.end_takeover()
         if self.in_move is not None and self.state not in IN_MOVE:
             self.in_move = None
 
@@ -430,6 +731,52 @@ class Case(msgspec.Struct, eq=False, gc=False):
         """It has lasted over all epochs of ours."""
         self.in_ownership = self.ike_window = self.behind = None
         self.whereabouts = Whereabouts()
-        installed = self.installed
-        installed.found_ns = installed.found_expecting = installed.found_asking = installed.raising = None
-        installed.is_lost, installed.unusable = False, frozenset()
+        self.installed.end_ownership()
+
+    def enter(self, state: State, cause: Event) -> None:
+        """Only for `Cases`, which follows the transition table. The same holds for the next three methods."""
+        self.state, self.cause = state, cause
+
+    def begin_takeover(self, attempt: Attempt) -> None:
+        self.in_takeover = attempt
+
+    def begin_move(self, handover: Handover) -> None:
+        self.in_move = handover
+
+    def begin_ownership(self, owned: OwnedRecord) -> None:
+        self.in_ownership = owned
+
+    def note_open_call(self, call: Call | None) -> None:
+        self.open_call = call
+
+    def note_ended_call(self, call: Call) -> None:
+        self.ended_call = call
+
+    def take_ended_call(self) -> Call | None:
+        call, self.ended_call = self.ended_call, None
+        return call
+
+    def begin_claims(self, record: ClientRecord) -> OthersClaims:
+        """Start to track other gateways' claims, from the ceilings in `record`."""
+        self.claims = OthersClaims(record.epoch, {key.outbound_spi: key.ceiling for key in record.keys})
+        return self.claims
+
+    def forget_claims(self) -> None:
+        self.claims = None
+
+    def note_twin(self, record: ClientRecord) -> None:
+        self.twin = record
+
+    def take_twin(self) -> ClientRecord | None:
+        twin, self.twin = self.twin, None
+        return twin
+
+    def track_window(self, window: IkeWindow) -> None:
+        self.ike_window = window
+
+    def track_outstanding(self, requests: Behind) -> None:
+        self.behind = requests
+
+    def take_outstanding(self) -> Behind | None:
+        requests, self.behind = self.behind, None
+        return requests

@@ -197,7 +197,7 @@ class Cases:
     def listen(self, case: Case, *spis: IkeSpis) -> None:
         """Lets what a client says on these IKE_SAs, and no others, find its way to its takeover."""
         self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
-        case.attempt.spis = spis
+        case.attempt.listen_on(spis)
 
     def listening_on(self, spis: IkeSpis) -> list[Case]:
         return [self._cases[client] for client in self._by_ike_sa.of(spis)]
@@ -205,7 +205,7 @@ class Cases:
     def note_inbound_spis(self, case: Case, *spis: int) -> None:
         """SAs with these, and no others, are installed for its takeover."""
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
-        case.attempt.inbound_spis = spis
+        case.attempt.note_inbound_spis(spis)
 
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
         """Clients of which the kernel has such an SA: ours, and those that are being called."""
@@ -247,14 +247,14 @@ class Cases:
         """The client waits, and for nothing yet."""
         case = self.open(client)
         self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
-        case.in_takeover = attempt
+        case.begin_takeover(attempt)
         self.fire(case, Event.BEGUN, now_ns=now_ns)
         return case
 
     def begin_move(self, case: Case, handover: Handover, event: Event, *, now_ns: int) -> None:
         """Of a client with which nothing is being done."""
         assert case.state is State.OURS
-        case.in_move = handover
+        case.begin_move(handover)
         self.fire(case, event, now_ns=now_ns)
 
     # The table at work
@@ -281,7 +281,7 @@ class Cases:
         self.deadlines.cancel(Due.STATE, case)
         if (left := self._left.get(before)) is not None:
             left(case)
-        case.state, case.cause = after, event
+        case.enter(after, event)
         self._changed[case.client] = case
         if before in _COUNTED:
             self.counts[before] -= 1
@@ -302,7 +302,7 @@ class Cases:
 
     def _note_owned(self, owned: OwnedRecord) -> Case:
         case = self.open(owned.record.client)
-        case.in_ownership = owned
+        case.begin_ownership(owned)
         self._follow_ownership(case)
         return case
 

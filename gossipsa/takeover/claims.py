@@ -60,9 +60,9 @@ class Claims(Part):
             self._cases.fire(case, Event.UNFIT, now_ns=now_ns)
             return
         address = record.state.ike_sa.local.address
-        attempt.with_address = address if self._told_addresses.is_address_here(address) else None
+        local_address = address if self._told_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
-        attempt.asked = self._whom_to_ask(attempt, record)
+        attempt.claim(self._whom_to_ask(attempt, record), with_address=local_address)
         if not attempt.asked:
             self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
             return
@@ -72,7 +72,7 @@ class Claims(Part):
         for name in attempt.asked:
             self._notices.claim(name, claim, owner=attempt.owner)
             longest_ns = max(longest_ns, self._peers.round_trip_ns(name), self._answer_ns.get(name, 0))
-        attempt.claimed_ns = now_ns
+        attempt.claim_sent(now_ns)
         self._cases.wait(case, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
     def _whom_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
@@ -105,11 +105,8 @@ class Claims(Part):
             self._stop_waiting_for(case, name, now_ns)
 
     def _stop_waiting_for(self, case: Case, name: GatewayName, now_ns: int) -> None:
-        asked = case.attempt.asked
-        if case.state is State.CLAIMING and name in asked:
-            del asked[name]
-            if not asked:
-                self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+        if case.state is State.CLAIMING and case.attempt.stop_waiting_for(name):
+            self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
 
     def _go_on_unanswered(self, case: Case, now_ns: int) -> None:
         """Holders that do not answer are dropped, not awaited (rule R3)."""
@@ -132,8 +129,7 @@ class Claims(Part):
         self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
     def _yield_to(self, case: Case, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
-        case.attempt.promised = max(case.attempt.promised, epoch)
-        case.attempt.rival = rival
+        case.attempt.yield_to(rival, epoch)
         self._cases.fire(case, Event.OUTBID, now_ns=now_ns)
 
     # Those of others
@@ -163,7 +159,7 @@ class Claims(Part):
         self._at_work_until_ns.pop(name, None)
         for case in self._cases.takeovers():
             if case.attempt.rival == name:
-                case.attempt.has_lost_rival = True
+                case.attempt.rival_lost()
                 self._take_turn_again(case, now_ns)
 
     def _take_turn_again(self, case: Case, now_ns: int) -> None:

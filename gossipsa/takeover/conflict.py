@@ -25,7 +25,7 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.replication.record import ClientRecord
 from gossipsa.replication.sent_request import SentRequest, obeyed_later
 from gossipsa.takeover.announcer import Announcer
-from gossipsa.takeover.case import Case, Contest, Rival
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.cases import Due
 from gossipsa.takeover.installing import Removals
 from gossipsa.takeover.messages import AnnounceOwnership, Ownership
@@ -94,7 +94,7 @@ class Conflicts(Part):
         """
         match whose(case, rival, now_ns=now_ns):
             case Whose.TARGETS:
-                case.handover.left = (case.record, rival)
+                case.handover.taken_by(rival, case.record)
                 self._cases.fire(case, Event.TAKEN, now_ns=now_ns)
             case Whose.OURS:
                 self.overtake(case, rival, now_ns=now_ns)
@@ -103,7 +103,7 @@ class Conflicts(Part):
             case Whose.UNHEARD:
                 self.give_up(case, rival, now_ns=now_ns)
             case Whose.CONNECTED_TWICE:
-                case.whereabouts.heard_beside = None
+                case.whereabouts.note_heard_beside(None)
                 self._have_asked(case, rival)
             case Whose.CONTESTED:
                 self._wait_for_its_word(case, rival, now_ns)
@@ -111,7 +111,7 @@ class Conflicts(Part):
 
     def hear(self, case: Case, *, now_ns: int) -> None:
         """An owned client proved that it speaks to us: by authentic ESP or IKE."""
-        case.whereabouts.heard_ns = now_ns
+        case.whereabouts.hear(now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
@@ -177,7 +177,7 @@ class Conflicts(Part):
         if rival.connection is None:
             return
         if not rival.is_same:
-            case.whereabouts.heard_beside = rival.connection.client
+            case.whereabouts.note_heard_beside(rival.connection.client)
         ownership = Ownership.under_another_id(rival.connection, case.record)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
@@ -193,7 +193,7 @@ class Conflicts(Part):
         if case.state is State.ACTIVATING:
             # The takeover takes out what it has put in.
             self._report_yielded(case)
-            case.attempt.over = True
+            case.attempt.supersede()
             self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
         else:
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
@@ -213,18 +213,18 @@ class Conflicts(Part):
             self._outbox.report("owner-contested", client=case.client, gateway=rival.gateway)
             # It would answer wherever it is, and that would not be its word.
             self._rekeys.cancel(case.client)
-            case.whereabouts.contest = Contest(rival, now_ns)
+            case.whereabouts.contest_with(rival, now_ns)
             # mark: only-one-gateway-yields
             yields_second = rival.is_same and self._me.gateway > rival.gateway
             self._deadlines.set(Due.CONTEST, case, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0))
         elif contest.rival.epoch < rival.epoch:
-            case.whereabouts.contest = Contest(rival, contest.since_ns)
+            case.whereabouts.contest_with(rival, contest.since_ns)
 
     def _yield_silent(self, case: Case, now_ns: int) -> None:
         contest = case.whereabouts.contest
         if contest is None:
             return
-        case.whereabouts.contest = case.whereabouts.heard_ns = None
+        case.whereabouts.end_contest_in_silence()
         if _has_one_ike_sa(case, contest.rival):
             self.give_up(case, contest.rival, now_ns=now_ns)
         else:
@@ -232,12 +232,12 @@ class Conflicts(Part):
 
     def _have_asked(self, case: Case, rival: Rival) -> None:
         """It is, as soon as it can be (rule J3)."""
-        case.whereabouts.to_ask = rival
+        case.whereabouts.queue_check(rival)
         self._cases.note_changed(case)
 
     def _settle(self, case: Case) -> None:
         """The client has decided, or need not."""
-        case.whereabouts.contest = None
+        case.whereabouts.end_contest()
         self._deadlines.cancel(Due.CONTEST, case)
 
 

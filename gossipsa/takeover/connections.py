@@ -218,11 +218,9 @@ class Connections(Part):
         if whereabouts.older or whereabouts.beside:
             return
         if taken is None and case.installed.found_ns is None and case.record.found_ike_sa is None:
-            whereabouts.older = frozenset(other.client for other in others)
+            whereabouts.note_older(other.client for other in others)
         if taken is not None:
-            whereabouts.beside = frozenset(
-                other.client for other in others if other.epoch.boot == taken.epoch.boot
-            )
+            whereabouts.note_beside(other.client for other in others if other.epoch.boot == taken.epoch.boot)
 
     def _rivals_of(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
         """Records kept here that may be of the same connection, before or after it was made anew."""

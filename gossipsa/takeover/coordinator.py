@@ -298,7 +298,7 @@ class Coordinator(Part):
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (case := self._under_way(client, epoch)) is not None:
             if case.state is State.ACTIVATING:
-                case.installed.is_late = False
+                case.installed.late_install_done()
             self._cases.fire(case, Event.INSTALLED, now_ns=now_ns)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
@@ -345,7 +345,7 @@ class Coordinator(Part):
         for case in self._cases.takeovers():
             if case.state is State.REDIRECTING:
                 # mark: lost-by-ike-daemon
-                case.installed.lost_by_ike_daemon = True
+                case.installed.ike_daemon_restarted()
 
     # What clients say
 
@@ -374,10 +374,8 @@ class Coordinator(Part):
         attempt, record = case.attempt, self._store.get(case.client)
         if record is None or not is_recent_request(header, data, record.state.ike_sa):
             return
-        attempt.remote = source
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
-        if attempt.redirect is not None:
-            attempt.redirect.remote = source
+        attempt.heard_at(source)
         self._cases.fire(case, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:

@@ -11,11 +11,11 @@ import msgspec
 from gossipsa.calls.redirect import Redirect, local_endpoint, with_endpoints
 from gossipsa.core.effects import ActivateClient, CloseWindow, InstallClient, OutboundNumbers, RemoveClient
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import ClientId, Endpoint, Holder
+from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.replication.messages import CounterUpdate
 from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.case import Case, Released, Rival
+from gossipsa.takeover.case import Case, Rival
 from gossipsa.takeover.messages import OfferOutcome
 from gossipsa.takeover.numbers import TakerNumbers
 from gossipsa.takeover.part import Part, Shared
@@ -49,7 +49,7 @@ class Installs(Part):
             local = local_endpoint(remote, own, ike_port=self._ike_port)
             state = with_endpoints(record.state, local=local, remote=remote)
             self._check_inbound_spis(case, state)
-            attempt.redirect = Redirect(
+            redirect = Redirect(
                 state,
                 local=local,
                 settings=self._settings,
@@ -64,9 +64,8 @@ class Installs(Part):
         except CallerError as error:
             self._outbox.report("record-unusable", client=case.client, detail=str(error))
             return False
-        attempt.sendings = 0
-        attempt.record = record
-        case.installed.provisional = None
+        attempt.prepare(record, redirect)
+        case.installed.uninstall()
         if not attempt.is_quiet:
             self._put_in(case, record, state)
         return True
@@ -111,12 +110,10 @@ class Installs(Part):
             former += self._peers.live()
         self._cases.own(taken, former=former)
         case.owned.in_use = dict(attempt.ranges)
-        case.installed.unusable = frozenset(key.outbound_spi for key in record.keys).difference(
-            attempt.ranges
+        case.installed.block_keys(
+            key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
         )
-        case.whereabouts.taken = record
-        case.whereabouts.heard_ns = now_ns
-        case.whereabouts.former = Holder(record.owner, record.epoch.boot)
+        case.whereabouts.taken_over(record, now_ns)
         self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
         if record.counters != attempt.record.counters:
             # An owner that was not dead went on receiving after the client was installed here.
@@ -150,7 +147,7 @@ class Installs(Part):
                     RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
                 )
             # mark: late-install-failed
-            installed.is_late = True
+            installed.install_late()
             self._put_in(case, record, state)
 
     # mark: late-rekey-applied
@@ -168,7 +165,7 @@ class Installs(Part):
             self._outbox.report("handover-out-of-step", client=case.client, gateway=attempt.owner)
             return record
         self._outbox.report("handover-caught-up", client=case.client, gateway=attempt.owner)
-        attempt.ranges = ranges
+        attempt.use_numbers(ranges)
         return newest
 
     def _put_in(self, case: Case, record: ClientRecord, state: ClientState) -> None:
@@ -189,10 +186,9 @@ class Installs(Part):
                     window_bitmap=counters.window_bitmap if counters else (),
                 )
             )
-        case.installed.provisional = state
+        case.installed.install(state)
         self._cases.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
-        case.installed.lost_by_ike_daemon = False
-        attempt.record = record
+        attempt.use_record(record)
         self._outbox.do(
             InstallClient(
                 client=case.client,
@@ -235,25 +231,21 @@ class Removals(Part):
     def release(self, record: ClientRecord) -> None:
         """The same of one that whoever has a copy may take."""
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
-        released = Released(record.epoch, record.state.ike_sa.message_id_initiator)
-        self._cases.open(record.client).installed.released = released
+        self._cases.open(record.client).installed.release(record)
 
     def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
         """The client was taken out, or could not be: its owner learns the last numbers, if there are any."""
         installed = self._cases.open(client).installed
         if installed.successor is not None:
             self._close_windows(client, installed.successor, counters)
-            installed.successor = None
             self._count -= 1
-        elif installed.released is not None:
-            installed.released.counters = counters
+        installed.removed(counters)
 
     def succeeded(self, client: ClientId, owner: Rival) -> None:
         """A client that may have been ours has another owner."""
         case = self._cases.get(client)
-        if case is None or case.installed.released is None:
+        if case is None or (released := case.installed.take_released()) is None:
             return
-        released, case.installed.released = case.installed.released, None
         self._cases.note_changed(case)
         # mark: owner-told-of-release
         if owner.epoch < released.epoch:
@@ -268,7 +260,7 @@ class Removals(Part):
 
     def _await_numbers(self, case: Case, successor: Rival) -> None:
         self._count += case.installed.successor is None
-        case.installed.successor = successor
+        case.installed.leave_to(successor)
 
     def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
         if counters:

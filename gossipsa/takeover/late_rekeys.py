@@ -130,8 +130,7 @@ class LateRekeys(Part):
         self._store.put(RecordCopy(record=_with_sas_of(ours, probe)))
         record = self._store.get(ours.client)
         assert record is not None
-        attempt = Attempt.of(record)
-        attempt.released, attempt.with_address, attempt.redirect = True, redirect.local.address, redirect
+        attempt = Attempt.after_late_rekey(record, redirect)
         self._numbers.choose(attempt, record)
         self._cases.begin_takeover(ours.client, attempt, now_ns=now_ns)
         self._cases.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)

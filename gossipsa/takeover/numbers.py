@@ -51,26 +51,21 @@ class TakerNumbers(Part):
             record: our copy, before its ceilings are raised to those.
         """
         case = self._cases.open(claim.client)
-        if case.claims is None or not _explain(case.claims, record):
-            case.claims = OthersClaims(record.epoch, {key.outbound_spi: key.ceiling for key in record.keys})
         claims = case.claims
-        ceilings = {entry.outbound_spi: entry.ceiling for entry in claim.ceilings}
-        claims.open[claim.epoch.boot] = (claim.epoch, ceilings)
-        for outbound_spi, ceiling in ceilings.items():
-            claims.raised[outbound_spi] = max(ceiling, claims.raised.get(outbound_spi, 0))
+        if claims is None or not _explain(claims, record):
+            claims = case.begin_claims(record)
+        claims.add(claim.epoch, {entry.outbound_spi: entry.ceiling for entry in claim.ceilings})
 
     def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
         """The client did not answer the claimer, which sent it nothing."""
         case = self._cases.get(client)
-        claims = case.claims if case is not None else None
-        if claims is not None and claims.open.get(epoch.boot, (None,))[0] == epoch:
-            del claims.open[epoch.boot]
+        if case is not None and case.claims is not None:
+            case.claims.end(epoch)
 
     def choose(self, attempt: Attempt, record: ClientRecord) -> bool:
         """An epoch, and sequence numbers; False if a key has none."""
-        counter = max(record.epoch.counter, attempt.promised.counter, attempt.epoch.counter)
-        attempt.epoch = Epoch.above(counter, self._me.boot)
-        attempt.ranges = self.free_ranges(record)
+        attempt.raise_epoch(record.epoch, self._me.boot)
+        attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
             if not record.is_brought:
                 self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
@@ -85,7 +80,7 @@ class TakerNumbers(Part):
         if not attempt.consented:
             return True
         if attempt.ranges.keys() != {key.outbound_spi for key in record.keys}:
-            attempt.ranges = self.free_ranges(record)
+            attempt.use_numbers(self.free_ranges(record))
         return len(attempt.ranges) == len(record.keys)
 
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
@@ -93,7 +88,7 @@ class TakerNumbers(Part):
         ranges = {}
         case = self._cases.get(record.client)
         if case is not None and case.claims is not None and not _explain(case.claims, record):
-            case.claims = None
+            case.forget_claims()
         claims = case.claims if case is not None else None
         for key in record.keys:
             counters = record.counters_of(key.outbound_spi)
@@ -163,7 +158,7 @@ class RaisedCeilings(Part):
         is_known = len(case.owned.acknowledged_by()) == len(case.owned.copies)
         for spi, (numbers, due_ns) in tuple(raising.items()):
             if is_known or now_ns >= due_ns:
-                del raising[spi]
+                case.installed.ceiling_raised(spi)
                 self._move_numbers(case.record, spi, numbers)
         if raising:
             self._deadlines.set(Due.CEILING, case, min(due_ns for _, due_ns in raising.values()))
@@ -183,7 +178,7 @@ class RaisedCeilings(Part):
             self._outbox.report("no-lane", client=record.client)
             return False
         self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
-        case.installed.raising = {**raising, outbound_spi: (numbers, now_ns + _RAISE_WAIT_NS)}
+        case.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
         self._cases.note_changed(case)
         return True
 
@@ -247,7 +242,7 @@ class PacedRekeys(Part):
 
         One before it may have died over that. Keys without which nothing can be sent come first.
         """
-        case.installed.rekeys_asked = None
+        case.installed.count_rekey_requests({})
         for outbound_spi in sorted(case.installed.unusable):
             self._outbox.do(
                 RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
@@ -285,7 +280,7 @@ class PacedRekeys(Part):
     def _request(self, case: Case, now_ns: int) -> None:
         before = case.installed.rekeys_asked or {}
         asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(case.record)}
-        case.installed.rekeys_asked = asked or None
+        case.installed.count_rekey_requests(asked)
         if refuses_child_rekeys(case.ike_sa):
             if asked.keys() - before.keys():
                 detail = (

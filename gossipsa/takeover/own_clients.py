@@ -145,7 +145,7 @@ class OwnClients(Part):
             if case is None:
                 continue
             if case.whereabouts.former == sender:
-                case.whereabouts.former = None
+                case.whereabouts.former_owner_reported()
             elif sender not in case.owned.copies or not self._told_addresses.moves_with_address(case.record):
                 continue
             self._replicator.update_counters(update.client, update.counters)
@@ -168,7 +168,7 @@ class OwnClients(Part):
         """Keys of which we had no number are replaced, or gone."""
         if case.installed.unusable:
             # mark: unusable-keys-replaced
-            case.installed.unusable = frozenset()
+            case.installed.unblock_keys()
             self._outbox.do(UnblockClient(client=case.client, state=case.record.state))
 
 

@@ -88,8 +88,7 @@ class Takeovers(Part):
         Returns:
             False if we have no numbers for it, or have it under another id: an IKE_SA can be here only once.
         """
-        attempt = Attempt.of(record)
-        attempt.consented = True
+        attempt = Attempt.with_consent(record)
         # mark: move-without-lanes-declined
         if self._store.is_unfit(record.client) or not self._numbers.choose(attempt, record):
             return False
@@ -114,7 +113,7 @@ class Takeovers(Part):
         has_left = told.is_service_address(address) and not told.is_address_here(address)
         if has_left and not self._peers.is_draining(self._me.gateway):
             self._store.put(RecordCopy(record=record))
-            self.begin(record, now_ns=now_ns).attempt.released = True
+            self.begin(record, now_ns=now_ns).attempt.owner_released()
 
     # How many at a time
 
@@ -184,7 +183,7 @@ class Takeovers(Part):
     # The way to a client that is ours
 
     def _wait(self, case: Case, now_ns: int) -> None:
-        case.attempt.rival = None
+        case.attempt.forget_rival()
         record = self._store.get(case.client)
         if record is None:
             self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
@@ -228,7 +227,7 @@ class Takeovers(Part):
         if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be here only once: see connections.py.
             # mark: twin-record-noted
-            case.twin = record
+            case.note_twin(record)
             self.failed(
                 case, "the client's IKE_SA is already installed here under another client ID", now_ns=now_ns
             )
@@ -272,8 +271,7 @@ class Takeovers(Part):
 
     def _redirect(self, case: Case, now_ns: int) -> None:
         attempt = case.attempt
-        attempt.told = True
-        attempt.called_ns = now_ns
+        attempt.redirect_began(now_ns)
         self._calling[case.client] = now_ns
         if not attempt.consented and attempt.owner != self._me.gateway:
             self._calls_client_of(Holder(attempt.owner, attempt.base.boot))
@@ -292,7 +290,7 @@ class Takeovers(Part):
             self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
-        attempt.sendings += 1
+        attempt.count_sending()
         is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_call_ns
         if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
             self._free_slot(case)
@@ -367,7 +365,7 @@ class Takeovers(Part):
     def _hold(self, case: Case, now_ns: int) -> None:
         attempt, record = case.attempt, self._store.get(case.client)
         is_served = attempt.consented and self._peers.is_live(attempt.owner)
-        attempt.consented = False
+        attempt.end_consent()
         if is_served or attempt.over or record is None:
             if is_served:
                 self._notices.tell_of_call(case, attempt.owner, OfferOutcome.GAVE_UP)
@@ -376,15 +374,14 @@ class Takeovers(Part):
                 # If it began anew, it was not returned a client that was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
             return
-        if attempt.held_until_ns is None:
-            attempt.held_until_ns = now_ns + self._settings.hold_ns
+        held_until_ns = attempt.hold(until_ns=now_ns + self._settings.hold_ns)
         wait_ns = self._settings.hold_retry_ns
         # mark: refused-address-client-retried
         if attempt.failure and attempt.with_address:
             # Nobody else can step in, and what the kernel refused it may take in a moment.
-            held_ns = now_ns - (attempt.held_until_ns - self._settings.hold_ns)
+            held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
-        self._cases.wait(case, until_ns=min(now_ns + wait_ns, attempt.held_until_ns))
+        self._cases.wait(case, until_ns=min(now_ns + wait_ns, held_until_ns))
         self._cases.listen(case, record.state.ike_sa.spis)
         if case.cause is Event.UNFIT:
             # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).
@@ -398,7 +395,7 @@ class Takeovers(Part):
             self._outbox.report("client-held", client=case.client, gateway=attempt.owner, detail=detail)
 
     def _retry(self, case: Case, now_ns: int) -> None:
-        case.attempt.failure = ""
+        case.attempt.forget_failure()
         if not self._leave_to_owner(case, now_ns):
             self._cases.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
@@ -441,7 +438,7 @@ class Takeovers(Part):
     def failed(self, case: Case, reason: str, *, now_ns: int) -> None:
         """IKE daemon or kernel refuse what a takeover needs."""
         if case.state is State.INSTALLING:
-            case.attempt.failure = reason
+            case.attempt.fail(reason)
         self._cases.fire(case, Event.FAILED, now_ns=now_ns)
 
     def superseded(
@@ -451,7 +448,7 @@ class Takeovers(Part):
         case = self._cases.being_taken(client)
         if case is None or (epoch is not None and epoch <= case.attempt.base):
             return
-        case.attempt.over = True
+        case.attempt.supersede()
         if by is not None:
             self._notices.leave_called_to(case, by)
         self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
@@ -473,7 +470,8 @@ class Takeovers(Part):
     def released(self, case: Case, *, now_ns: int) -> None:
         """Its owner lives, and has nothing of the client: nobody else serves it from now on."""
         attempt = case.attempt
-        is_new, attempt.released = not attempt.released, True
+        is_new = not attempt.released
+        attempt.owner_released()
         if is_new and case.state is State.REDIRECTING and attempt.redirect is not None:
             called, newest = attempt.record, self._store.get(case.client)
             # mark: released-client-roamed
@@ -532,9 +530,9 @@ class Takeovers(Part):
             self._outbox.do(
                 RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
             )
-            installed.provisional = None
+            installed.uninstall()
         if not attempt.is_quiet:
-            attempt.is_quiet, attempt.quiet_ns = True, now_ns
+            attempt.defer_install(now_ns)
             self._quiet[case.client] = case
 
     def called_quietly(self) -> list[tuple[ClientId, int]]:

@@ -28,7 +28,7 @@ class AwaitedKeys(Part):
     def asked(self, case: Case, *, now_ns: int) -> None:
         """The IKE daemon was asked to replace the keys of a client, if that has any that cannot be used."""
         if case.installed.unusable:
-            case.installed.rekey_wait_ns = _FIRST_NS
+            case.installed.wait_for_rekey(_FIRST_NS)
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
     def _ask_again(self, case: Case, now_ns: int) -> None:
@@ -39,7 +39,7 @@ class AwaitedKeys(Part):
             self._outbox.do(
                 RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
             )
-        installed.rekey_wait_ns *= 2
+        installed.wait_for_rekey(2 * installed.rekey_wait_ns)
         if installed.rekey_wait_ns <= _LONGEST_NS:
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + installed.rekey_wait_ns)
         else:
