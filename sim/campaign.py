@@ -120,7 +120,7 @@ def campaign(
     Args:
         shrunk_max: so many of the failing seeds are made short.
         keep: directory that gets a file for each of those, for `tests/sim/test_kept.py`.
-        without: a line of the core that is left out: see marks.py.
+        without: a mark whose statement is skipped: see marks.py.
 
     Returns:
         How many seeds failed.

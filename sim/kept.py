@@ -58,7 +58,7 @@ def run_kept(kept: Kept, *, without: str | None = None) -> Run:
     """Runs one.
 
     Args:
-        without: a line of the core that is left out meanwhile.
+        without: a mark whose statement is skipped during the run.
     """
     with watched(kept.marks, without=without) as reached:
         outcome = run_schedule(kept.schedule, kept.seed)
@@ -101,7 +101,7 @@ def look_through(
 
     Args:
         aims: writes another seed into the file of one that misses a mark.
-        without: a line of the core that is left out. Who then breaks a promise shows what it is for.
+        without: a mark whose statement is skipped. The schedules that then fail show what it is for.
 
     Returns:
         How many missed a mark, or broke a promise.

@@ -76,10 +76,10 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
     """Yields the marks that were reached, which grow as the core runs.
 
     Args:
-        without: a line that is left out meanwhile, with all that is inside it.
+        without: a mark whose statement is skipped, with everything nested in it.
 
     Raises:
-        MarkError: there is no such line.
+        MarkError: there is no such mark.
     """
     reached: set[str] = set()
     by_path: dict[Path, dict[int, str]] = {}

@@ -21,6 +21,7 @@ def route_message(
     parts.redirected_owners.hear(sender, now_ns=now_ns)
     match message:
         case replication.PutRecords():
+            # mark: copies-stored
             parts.kept_records.hear_put(sender, message, now_ns=now_ns)
             parts.eligibility.kept(copy.record.client for copy in message.copies)
         case replication.AmendRecords():

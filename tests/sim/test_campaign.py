@@ -81,7 +81,7 @@ def test_trace_file_is_written_to_a_new_directory(tmp_path: Path) -> None:
 
 def test_campaign_tells_which_seeds_miss_a_line_of_the_core(capsys: pytest.CaptureFixture[str]) -> None:
     seeds = ["campaign", "--seeds", "5..5", "--shrink", "0"]
-    assert main([*seeds, "--without", "self._kept_records.hear_put("]) == 1
+    assert main([*seeds, "--without", "copies-stored"]) == 1
     assert "failing seeds: 5:" in capsys.readouterr().out
     assert main(seeds) == 0
 
