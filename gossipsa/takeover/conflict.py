@@ -133,6 +133,7 @@ class Conflicts(Part):
         contest = case.whereabouts.contest if case is not None else None
         # mark: rekey-after-rival-yields
         if case is not None and contest is not None and contest.rival.gateway == gateway:
+            # mark: rival-yields
             self._settle(case)
             self._rekeys.replace_keys(case, now_ns=now_ns)
 

@@ -150,6 +150,7 @@ class Connections(Part):
             # What it took the place of was seen when it was made.
             return
         predecessors = self._rivals_of(record)
+        # mark: record-new-to-replica
         if known is None:
             # New here need not be new: its owner may have had it for long, and placed it anew just now, or
             # be asking in vain whether the client is there still.

@@ -234,6 +234,7 @@ class Takeovers(Part):
             return
         # mark: second-record-already-redirected
         if self._is_called_already(case, record):
+            # mark: duplicate-takeover-refused
             self.failed(
                 case, "the client's IKE_SA is already being taken over under another client ID", now_ns=now_ns
             )
