@@ -60,8 +60,8 @@ class DeadGateways(Part):
         self._gateways: dict[GatewayName, _DeadGateway] = {}
 
     def has_backlog(self, *, now_ns: int) -> bool:
-        """True while there are clients whose turn it is."""
-        due_ns = self._next_turn_ns()
+        """Return True if the turn of some dead gateway's client has come. Every run asks this."""
+        due_ns = self._next_turn_ns() if self._gateways else None
         return due_ns is not None and due_ns <= now_ns
 
     def __contains__(self, client: ClientId) -> bool:
