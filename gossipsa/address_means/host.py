@@ -18,6 +18,10 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
 
+from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
+from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
+from pyroute2.netlink.rtnl.rtmsg import rtmsg
+
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 from gossipsa.kernel.xfrm.netlink import (
@@ -29,7 +33,6 @@ from gossipsa.kernel.xfrm.netlink import (
     Refusal,
     split_attributes,
 )
-from gossipsa.kernel.xfrm.pyroute2_messages import ifaddrmsg, ifinfmsg, rtmsg
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.kernel.xfrm.routes import decode_next_hop, encode_lookup
 from gossipsa.kernel.xfrm.uapi import family_of, unpack_address

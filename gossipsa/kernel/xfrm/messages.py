@@ -10,7 +10,8 @@ import struct
 from collections.abc import Sequence
 from typing import Any
 
-from gossipsa.kernel.xfrm.pyroute2_messages import nla, nlmsg
+from pyroute2.netlink import nla, nlmsg
+
 from gossipsa.kernel.xfrm.uapi import (
     AeventIdField,
     AlgorithmField,

@@ -3,8 +3,8 @@
 import ipaddress
 
 import pytest
+from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from gossipsa.kernel.xfrm.pyroute2_messages import rtmsg
 from gossipsa.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.kernel.xfrm.routes import (
     RTM_DELROUTE,
