@@ -100,7 +100,8 @@ class IkeDaemon(Protocol):
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         """After our own restart: follow clients that the running daemon holds already.
 
-        Returns those of `clients` that it really holds.
+        Returns those of `clients` that it really holds; the caller unblocks their traffic. A client that an
+        earlier instance imported but did not activate must not be returned: its SAs may count from zero.
         """
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:

@@ -291,8 +291,9 @@ class Charon:
         """Follow clients that charon holds from before our start; return those that it does hold.
 
         What charon sent meanwhile is read first, so that a client that was rekeyed is found. Passive IKE_SAs
-        that nobody claims are remains of a takeover that our earlier boot did not finish: they are deleted.
-        Established ones that nobody knows are asked for, which makes charon rekey all its CHILD_SAs.
+        are left from an import that an earlier instance did not finish. They are deleted even if a record
+        names them, because their SAs may still count from zero. Established IKE_SAs without a record are
+        requested again, which makes charon rekey all its CHILD_SAs.
         """
         held: list[ClientId] = []
         async with self._follower.changing:
@@ -305,8 +306,14 @@ class Charon:
                 self._follower.read_messages()
                 before = self._table.ike_sas()
                 listed = await self._follower.list_all(session)
+                unfinished: list[ListedIkeSa] = []
                 async for some in in_turns(clients, CLIENTS_A_TURN):
-                    held += [each.client for each in some if self._take_if_held(each.client, listed, before)]
+                    for each in some:
+                        if (sa := self._unfinished_import(each.client, listed)) is not None:
+                            unfinished.append(sa)
+                        elif self._is_held(each.client, listed, before):
+                            held.append(each.client)
+                await self._delete(map(_delete_of, unfinished), session)
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
@@ -423,17 +430,18 @@ class Charon:
         except IkeDaemonError as error:
             return {each.sa.spis: error for each in activations}
 
-    def _take_if_held(
-        self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]
-    ) -> bool:
+    def _unfinished_import(
+        self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa]
+    ) -> ListedIkeSa | None:
+        """Return the client's IKE_SA if it is passive and this instance did not import it."""
+        spis = self._table.ike_sa_of(client)
+        sa = None if spis is None else listed.get(spis)
+        return sa if sa is not None and sa.state == PASSIVE and client not in self._passive else None
+
+    def _is_held(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]) -> bool:
         """True if charon has a client. An IKE_SA that was made while it listed may be in no list."""
         spis = self._table.ike_sa_of(client)
-        if spis is None:
-            return False
-        sa = listed.get(spis)
-        if sa is not None and sa.state == PASSIVE:
-            self._passive.add(client)
-        return sa is not None or spis not in before
+        return spis is not None and (spis in listed or spis not in before)
 
     async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: Session) -> None:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]

@@ -781,15 +781,17 @@ async def test_clients_from_before_our_first_start_are_asked_for(
 
 
 async def test_passive_remains_of_our_earlier_boot_go(gateway: RealCharon, client: RealCharon) -> None:
+    """Also if a record names one: its SAs may count from zero, and adoption would unblock them."""
     await gateway.start()
     async with beside(gateway) as follower:
         await connect(client, 0)
         name, state = await follower.only_client()
-        assert await follower.charon.import_clients(copies(state, 3)) == (None,) * 3
+        imported = copies(state, 3)
+        assert await follower.charon.import_clients(imported) == (None,) * 3
     async with beside(gateway) as follower:
         assert follower.daemon_events == [IkeDaemonStarted(resumed=True)]
         own = ImportClient(client=name, state=state)
-        assert await follower.charon.adopt_clients([own]) == (name,)
+        assert await follower.charon.adopt_clients([own, imported[0]]) == (name,)
 
         async def only_own_is_left() -> bool:
             return list(await sa_states(gateway)) == [state.ike_sa.spis]
