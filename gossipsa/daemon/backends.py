@@ -1,4 +1,4 @@
-"""Kernel and IKE daemon as the installer calls them: whatever happens, there is an answer for each item."""
+"""Batched calls to the kernel and the IKE daemon. Errors and timeouts become a result for each client."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ import msgspec
 import trio
 
 from gossipsa.daemon import ike_daemon
-from gossipsa.daemon.batches import in_turns
 from gossipsa.daemon.client_parts import Pair, block_of, blocks_of, client_routes
+from gossipsa.daemon.client_runtime import Runtime, TrioRuntime
 from gossipsa.daemon.ike_daemon import IkeDaemon, ImportClient
 from gossipsa.daemon.served_clients import ServedClients
 from gossipsa.daemon.shared_use import SharedUse
@@ -38,54 +38,60 @@ KERNEL_TIMEOUT_S = 30.0
 """How long the kernel may take for a batch. The first SA of a cipher may load modules for seconds."""
 
 SAS_AT_ONCE = 4_096
-"""Some 4 ms of work."""
+"""About 4 ms of work."""
 
 Reasons = dict[ClientId, str]
-"""Why clients failed; those that are not in it did not."""
+"""The reason for each client that failed. Clients that succeeded have no entry."""
 
 
 class Backends:
-    """Calls in batches, and what clients share in the kernel.
+    """Makes the calls, and tracks the blocks and routes that several clients share.
 
-    Attributes:
-        kernel, ike: as given.
+    Args:
+        announces_own: add routes for clients that connected here, too, not only for those that moved here.
+        runtime: trio, unless the simulator passes its own.
     """
 
-    def __init__(self, kernel: Kernel, ike: IkeDaemon, *, announces_own: bool = False) -> None:
+    def __init__(
+        self, kernel: Kernel, ike: IkeDaemon, *, announces_own: bool = False, runtime: Runtime | None = None
+    ) -> None:
+        self.runtime: Runtime = runtime or TrioRuntime()
         self.kernel = kernel
         self.ike = ike
         self._announces_own = announces_own
         self._served = ServedClients()
         self._unfenced: dict[ClientId, None] = {}
         self._blocks: SharedUse[Pair] = SharedUse()
-        self._changing_blocks = trio.Lock()
-        """Else one that a client lets go of could be taken away after another client needs it."""
+        self._changing_blocks = self.runtime.new_lock()
+        """Keeps one client's unblock from reaching the kernel after another's block of the same traffic."""
         self._destinations: SharedUse[Destination] = SharedUse()
         self._routed: dict[ClientId, tuple[ClientRoute, ...]] = {}
-        """Clients to whom our routes lead."""
+        """The routes that gossipsa added, by client."""
         self._generations: dict[ClientId, int] = {}
         self._inherited: dict[Destination, int] | None = None
 
     def blocks_held(self) -> int:
-        """Blocks that some client needs."""
+        """Return the number of blocks that some client needs."""
         return len(self._blocks)
 
     async def kernel_sas(self) -> dict[SaId, KernelSa]:
         """All SAs. Raises KernelError."""
         try:
-            with trio.fail_after(KERNEL_TIMEOUT_S):
+            with self.runtime.fail_after(KERNEL_TIMEOUT_S):
                 sas = await self.kernel.sas()
         except trio.TooSlowError:
             raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
         by_id: dict[SaId, KernelSa] = {}
-        async for part in in_turns(sas, SAS_AT_ONCE):
-            by_id.update({sa.id: sa for sa in part})
+        for start in range(0, len(sas), SAS_AT_ONCE):
+            if start:
+                await self.runtime.checkpoint()
+            by_id.update({sa.id: sa for sa in sas[start : start + SAS_AT_ONCE]})
         return by_id
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:
-        """Those of these SAs that are there. Raises KernelError."""
+        """Return those of these SAs that exist. Raises KernelError."""
         try:
-            with trio.fail_after(KERNEL_TIMEOUT_S):
+            with self.runtime.fail_after(KERNEL_TIMEOUT_S):
                 return {sa.id: sa for sa in await self.kernel.sas_of(ids)}
         except trio.TooSlowError:
             raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
@@ -95,7 +101,7 @@ class Backends:
         call: Callable[[Sequence[Item]], Awaitable[tuple[Answer, ...]]],
         items: Mapping[ClientId, Iterable[Item]],
     ) -> Reasons:
-        """One call of the kernel for several clients. Of each client the first refusal counts."""
+        """Make one kernel call for several clients. Return the first failure of each."""
         flat = [(client, item) for client, of_client in items.items() for item in of_client]
         reasons: Reasons = {}
         for (client, _), answer in zip(flat, await self._call(call, [item for _, item in flat]), strict=True):
@@ -108,7 +114,7 @@ class Backends:
         call: Callable[[Sequence[OutboundBlock]], Awaitable[tuple[Answer, ...]]],
         traffic: Mapping[ClientId, Iterable[Pair]],
     ) -> Reasons:
-        """The same of a call that takes blocks."""
+        """Like `for_clients`, for a call that takes blocks."""
         return await self.for_clients(
             call, {client: map(block_of, pairs) for client, pairs in traffic.items()}
         )
@@ -118,12 +124,15 @@ class Backends:
         call: Callable[[Sequence[Item]], Awaitable[tuple[ike_daemon.Answer, ...]]],
         items: Mapping[ClientId, Item],
     ) -> Reasons:
-        """One call of the IKE daemon, one item a client."""
+        """Make one call to the IKE daemon, with one item per client. Return the failures."""
         answers = await self._ask_ike(call, items)
         return {client: str(answer) for client, answer in answers.items() if answer is not None}
 
     async def check_clients(self, clients: Mapping[ClientId, ImportClient]) -> dict[ClientId, str]:
-        """Why the IKE daemon could not take clients; empty if it could. None if it cannot be asked."""
+        """Return why the IKE daemon would refuse each client; an empty string if it would accept it.
+
+        Clients are left out if the IKE daemon is unavailable.
+        """
         answers = await self._ask_ike(self.ike.check_clients, clients)
         return {
             client: "" if answer is None else str(answer)
@@ -149,7 +158,7 @@ class Backends:
             return {}
         answers: tuple[ike_daemon.Answer, ...]
         try:
-            with trio.fail_after(IKE_TIMEOUT_S):
+            with self.runtime.fail_after(IKE_TIMEOUT_S):
                 answers = await call(tuple(items.values()))
         except trio.TooSlowError:
             answers = (IkeDaemonUnavailableError("the IKE daemon did not answer in time"),) * len(items)
@@ -160,15 +169,15 @@ class Backends:
         return dict(zip(items, answers, strict=True))
 
     def serve(self, client: ClientId, state: ClientState) -> None:
-        """The client's traffic is here from now on: it is not blocked, deleted or unrouted for others."""
+        """Mark a client as served: its traffic is never blocked or unrouted for another client's sake."""
         self._served.take(client, state)
 
     def leave(self, client: ClientId) -> None:
-        """The client is gone, or has to go."""
+        """Mark a client as no longer served."""
         self._served.leave(client)
 
     def in_use(self, traffic: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
-        """Why clients cannot be taken over: others are served here that have their addresses."""
+        """Return the clients that cannot be installed because a served client uses their addresses."""
         reasons = {}
         for client, pairs in traffic.items():
             if client in self._served:
@@ -181,7 +190,7 @@ class Backends:
 
     @contextmanager
     def unfenced(self, clients: Collection[ClientId]) -> Iterator[None]:
-        """While this lasts the clients' SAs have numbers that are not theirs: their blocks stay."""
+        """Keep these clients' blocks in place while their new SAs still count from zero."""
         self._unfenced.update(dict.fromkeys(clients))
         try:
             yield
@@ -190,9 +199,9 @@ class Backends:
                 self._unfenced.pop(client, None)
 
     async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
-        """Block, or keep blocked. A client counts as blocked from here on, even if the kernel refused.
+        """Block the clients' outbound traffic, except where it overlaps that of a served client.
 
-        What others have who are served here is left out.
+        A block is recorded even if the kernel refuses it, so that `unblock` removes a partial one.
         """
         async with self._changing_blocks:
             own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
@@ -201,13 +210,13 @@ class Backends:
             return await self.for_traffic(self.kernel.block_outbound, own)
 
     def expect_blocks(self, client: ClientId, blocks: Iterable[Pair]) -> None:
-        """An earlier boot of ours may have made these for the client."""
+        """Record blocks that an earlier instance may have left, so that `unblock` removes them."""
         self._blocks.take(client, blocks)
 
     async def unblock(self, clients: Iterable[ClientId]) -> Reasons:
-        """Take away what no other client needs.
+        """Remove the clients' blocks, except those that another client needs.
 
-        Of a client that is served here all blocks go, whoever needs them, unless numbers would be used twice.
+        A served client loses its shared blocks too, unless another user of the block is `unfenced`.
         """
         unneeded = {}
         async with self._changing_blocks:
@@ -229,7 +238,7 @@ class Backends:
             return await self.for_traffic(self.kernel.unblock_outbound, unneeded)
 
     async def check_routes(self, states: Mapping[ClientId, ClientState]) -> Reasons:
-        """Why traffic to clients would not go by their SAs."""
+        """Return the clients whose traffic would bypass their SAs."""
         routes = {client: client_routes(state) for client, state in states.items()}
         return await self.for_clients(self.kernel.check_routes, routes)
 
@@ -242,13 +251,13 @@ class Backends:
         return self._generations.get(client, 0)
 
     async def route(self, states: Mapping[ClientId, ClientState], *, moved: bool) -> Reasons:
-        """Lead traffic to clients.
+        """Add routes to clients.
 
-        The gateway's own configuration does that for those that connected here: they get routes of ours only
-        if the operator announces them, or if an earlier boot made one.
+        The gateway's own configuration routes the clients that connected here. They get routes from gossipsa
+        only with `announces_own`, or if an earlier instance added one.
 
         Args:
-            moved: they are here because gossipsa brought them.
+            moved: gossipsa moved these clients here.
         """
         inherited = await self._inherited_routes()
         wanted: dict[ClientId, tuple[ClientRoute, ...]] = {}
@@ -281,7 +290,7 @@ class Backends:
         return await self.kernel.add_routes(ranked)
 
     def is_outdated(self, client: ClientId, state: ClientState) -> bool:
-        """True if our routes lead to a client, and not by the SAs that it has now."""
+        """Tell whether gossipsa's routes to a client no longer match its SAs."""
         return client in self._routed and self._routed[client] != client_routes(state)
 
     async def delete_routes(self, states: Mapping[ClientId, ClientState]) -> Reasons:
@@ -310,12 +319,12 @@ class Backends:
         return await self.for_clients(partial(self.kernel.guard_departing, lasting=lasting), routes)
 
     async def guard_departed(self, states: Mapping[ClientId, ClientState]) -> Reasons:
-        """See to it that what still comes here for clients that are gone does not leave unencrypted."""
+        """Keep packets that still arrive for removed clients from leaving unencrypted."""
         routes = {client: client_routes(state) for client, state in states.items()}
         return await self.for_clients(self.kernel.guard_departed, routes)
 
     async def delete_unused_routes(self) -> tuple[Answer, ...]:
-        """Delete routes that no client needs: an answer for each. Raises KernelError if there is no list."""
+        """Delete the routes that no client needs. Raises KernelError if they cannot be listed."""
         unused = [each for each in await self.kernel.routes() if each not in self._destinations]
         return await self._call(self.kernel.delete_routes, unused)
 
@@ -327,7 +336,7 @@ class Backends:
         return await self.for_traffic(self.kernel.delete_ike_routes, own) | reasons
 
     def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:
-        """Those that touch no traffic of others; all, if the client is served here itself."""
+        """Return the blocks that overlap no served client; all of them if this client is served."""
         if client in self._served:
             return tuple(blocks)
         return tuple([pair for pair in blocks if self._served.user_of(pair, besides=client) is None])
@@ -347,7 +356,7 @@ class Backends:
         if not items:
             return ()
         try:
-            with trio.fail_after(KERNEL_TIMEOUT_S):
+            with self.runtime.fail_after(KERNEL_TIMEOUT_S):
                 return await call(items)
         except trio.TooSlowError:
             return (KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT),) * len(items)
@@ -356,12 +365,12 @@ class Backends:
 
 
 def without(of_clients: Mapping[ClientId, Item], reasons: Iterable[ClientId]) -> dict[ClientId, Item]:
-    """What belongs to clients other than these."""
+    """Return the entries of all other clients."""
     left_out = set(reasons)
     return {client: value for client, value in of_clients.items() if client not in left_out}
 
 
 def only(of_clients: Mapping[ClientId, Item], reasons: Iterable[ClientId]) -> dict[ClientId, Item]:
-    """What belongs to these clients."""
+    """Return the entries of these clients."""
     kept = set(reasons)
     return {client: value for client, value in of_clients.items() if client in kept}

@@ -1,14 +1,14 @@
-"""Puts clients into kernel and IKE daemon, and takes them away again.
+"""Installs clients in the kernel and the IKE daemon, activates them and removes them.
 
-The order is what keeps sequence numbers unique. Outbound is blocked before the IKE daemon installs SAs whose
-numbers begin at zero, and stays blocked until numbers and limit are set and the client has answered.
+The order of the steps keeps sequence numbers unique. Outbound traffic is blocked before the IKE daemon
+installs SAs, whose numbers begin at zero. It stays blocked until limits and numbers are set and the client
+has answered. The simulator runs these procedures with faults between the steps: see `sim/install`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-
-import trio
+from typing import Protocol
 
 from gossipsa.core.effects import (
     ActivateClient,
@@ -36,7 +36,6 @@ from gossipsa.daemon.client_parts import (
 )
 from gossipsa.daemon.ike_daemon import ActivateClient as IkeActivation
 from gossipsa.daemon.ike_daemon import ImportClient
-from gossipsa.daemon.network_guards import NetworkGuards
 from gossipsa.daemon.packet_limits import lane_limit
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
@@ -46,28 +45,38 @@ from gossipsa.kernel.backend import SetNumbers, SetPacketLimit
 States = Mapping[ClientId, ClientState]
 
 _SAS_WAIT_S = 1.0
-"""So long after the last SA came no more are waited for."""
+"""How long to wait for the next imported SA to appear in the kernel."""
 _SAS_POLL_S = 0.02
 
 
 class RouteAnew(Effect, frozen=True):
-    """A client to whom our routes lead has new SAs. The driver's own: it follows the IKE daemon by itself."""
+    """Refreshes the routes of a client that has new SAs. The daemon queues this effect, not the core."""
 
     client: ClientId
     state: ClientState
 
 
+class ClientGuards(Protocol):
+    """Keeps traffic between clients from leaving unencrypted once they are on different gateways."""
+
+    def is_own(self, state: ClientState) -> bool:
+        """Tell whether a client's networks belong to this gateway."""
+
+    async def guard_arriving(self, states: States) -> Reasons:
+        """Guard the networks of clients that move here. A client with a reason must not be installed."""
+
+    async def guard_own(self) -> None:
+        """Guard this gateway's own client networks, because one of its clients moves away."""
+
+
 class ClientInstaller:
-    """Carries out effects in batches of one kind, no client twice in a batch.
+    """Carries out batches of effects. A batch has one kind of effect and names each client once.
 
-    Activation and removal have two parts, so that the kernel's part never waits for the IKE daemon.
-
-    Args:
-        guards: keeps traffic between clients from leaving unencrypted once they are on different gateways.
+    Activation and removal have two parts each, so that the kernel's part never waits for the IKE daemon.
     """
 
     def __init__(
-        self, backends: Backends, *, report: Callable[[Report], None], guards: NetworkGuards | None = None
+        self, backends: Backends, *, report: Callable[[Report], None], guards: ClientGuards | None = None
     ) -> None:
         self._backends = backends
         self._guards = guards
@@ -79,23 +88,23 @@ class ClientInstaller:
 
     @property
     def called(self) -> int:
-        """How many clients were installed, and are yet to answer or to be let through."""
+        """The number of clients that are installed but not yet activated."""
         return len(self._installed)
 
     async def install(self, batch: Sequence[InstallClient]) -> tuple[Input, ...]:
-        """Block, import, set limits and numbers. A client that fails anywhere is taken away again."""
+        """Block traffic, import the clients, then set limits and numbers. Roll back clients that fail."""
         states = {effect.client: effect.state for effect in batch}
         reasons: Reasons = {}
         limits: dict[ClientId, list[SetPacketLimit]] = {}
         numbers: dict[ClientId, list[SetNumbers]] = {}
         for effect in batch:
             try:
-                limits[effect.client], numbers[effect.client] = _fences(effect)
+                limits[effect.client], numbers[effect.client] = self._fences(effect)
             except ValueError as error:
                 reasons[effect.client] = str(error)
         for effect in batch:
             if effect.is_beside and effect.client not in reasons:
-                # It has moved here already: both connections are its own.
+                # Another connection of the same peer is served here, so sharing its addresses is fine.
                 self._backends.serve(effect.client, effect.state)
         traffic, unblockable = blocks_of(without(states, reasons))
         reasons |= unblockable
@@ -112,19 +121,19 @@ class ClientInstaller:
         with self._backends.unfenced(tried):
             reasons |= await self._backends.ask_ike(ike.import_clients, imports)
             reasons |= await self.await_sas(without(tried, reasons))
-            # Only the SAs tell which interface they belong to.
+            # Routes can be checked only now, because the SAs determine the interface.
             reasons |= await self._backends.check_routes(without(tried, reasons))
             # Limits before numbers: a count beyond a limit of the IKE daemon's own would make the SA expire.
             reasons |= await self._backends.for_clients(kernel.set_packet_limits, without(limits, reasons))
             reasons |= await self._backends.for_clients(kernel.set_numbers, without(numbers, reasons))
-            # Its client may have connected anew meanwhile.
+            # The client may have reconnected to this gateway in the meantime.
             reasons |= self._backends.in_use(without(blocks, reasons))
 
         if failed := only(tried, reasons):
-            # A client of a service address sends all the while.
+            # A client of a service address has kept sending, so its SAs have received packets.
             await self._note_last_counters(failed)
         await self.undo(failed)
-        # Those that were blocked, or half so, and never imported.
+        # Clients that were blocked, perhaps partly, but never imported.
         await self._backends.unblock([client for client in blocks if client not in tried])
         self._installed.update(dict.fromkeys(without(states, reasons)))
         for effect in batch:
@@ -143,12 +152,13 @@ class ClientInstaller:
         )
 
     async def await_sas(self, states: States) -> Reasons:
-        """Wait until the kernel has what the IKE daemon was given: only the kernel tells for certain.
+        """Wait until the imported SAs are in the kernel. Return the clients whose SAs never appeared.
 
-        A kernel that is slow to answer is no reason to give up, and neither is a daemon that gets on.
+        The timeout restarts whenever another client's SAs appear, so a slow import does not fail.
         """
+        runtime = self._backends.runtime
         missing = {client: sa_ids(state) for client, state in states.items()}
-        progress_s = trio.current_time()
+        progress_s = runtime.now_s()
         while missing:
             try:
                 present = await self._backends.kernel_sas_of(
@@ -158,22 +168,22 @@ class ClientInstaller:
                 return dict.fromkeys(missing, str(error))
             left = {client: ids for client, ids in missing.items() if not present.keys() >= set(ids)}
             if len(left) < len(missing):
-                progress_s = trio.current_time()
-            elif trio.current_time() - progress_s >= _SAS_WAIT_S:
+                progress_s = runtime.now_s()
+            elif runtime.now_s() - progress_s >= _SAS_WAIT_S:
                 break
             missing = left
             if missing:
-                await trio.sleep(_SAS_POLL_S)
+                await runtime.sleep(_SAS_POLL_S)
         return dict.fromkeys(missing, "the IKE daemon did not install the client's SAs; see its log")
 
     async def let_through(self, batch: Sequence[ActivateClient]) -> tuple[Input, ...]:
-        """First part of an activation: add routes, unblock those that may be sent something.
+        """First part of an activation: add routes, then unblock traffic.
 
-        It comes before the IKE daemon's part, since the client waits for it, and traffic flows even if the
-        daemon refuses: the client has moved here, and has nobody else. Routes are first: without them its
-        packets may take a way on which no SA is found for them.
+        This precedes the IKE daemon's part, so traffic flows even if the IKE daemon refuses: the client has
+        already switched to this gateway. Routes come first because packets could otherwise take a path on
+        which no SA matches them.
 
-        Clients that are served here as ever get other message IDs, and nothing of them changes in the kernel.
+        For a client that is already active, an activation only changes message IDs: this part skips it.
         """
         batch = [effect for effect in batch if effect.client in self._installed]
         states = {effect.client: effect.state for effect in batch}
@@ -190,7 +200,7 @@ class ClientInstaller:
         return ()
 
     async def activate(self, batch: Sequence[ActivateClient]) -> tuple[Input, ...]:
-        """Second part: let the IKE daemon answer."""
+        """Second part of an activation: let the IKE daemon answer the client."""
         activations = {
             effect.client: IkeActivation(
                 client=effect.client, message_id_initiator=effect.message_id_initiator
@@ -207,7 +217,7 @@ class ClientInstaller:
         )
 
     async def unblock(self, batch: Sequence[UnblockClient]) -> tuple[Input, ...]:
-        """Let traffic of activated clients through. Refusals are reported; nothing is answered."""
+        """Unblock the traffic of active clients. Failures are logged; the core gets no answer."""
         blocks, _ = blocks_of({effect.client: effect.state for effect in batch})
         for client, of_client in blocks.items():
             self._backends.expect_blocks(client, of_client)
@@ -216,7 +226,7 @@ class ClientInstaller:
         return ()
 
     async def cut_off(self, batch: Sequence[RemoveClient]) -> tuple[Input, ...]:
-        """First part of a removal: nothing is sent under keys that are no longer ours to use."""
+        """First part of a removal: block traffic and delete the SAs, so their keys are no longer used."""
         states = {effect.client: effect.state for effect in batch}
         for client in states:
             self._backends.leave(client)
@@ -230,7 +240,7 @@ class ClientInstaller:
         return ()
 
     async def remove(self, batch: Sequence[RemoveClient]) -> tuple[Input, ...]:
-        """Second part: the rest, without a word to the client."""
+        """Second part of a removal: delete everything else, without notifying the client."""
         states = {effect.client: effect.state for effect in batch}
         own = [client for client, state in states.items() if self._guards and self._guards.is_own(state)]
         if self._guards is not None and own:
@@ -250,7 +260,7 @@ class ClientInstaller:
         )
 
     async def undo(self, states: States) -> None:
-        """Take away blocked clients of which something went wrong."""
+        """Remove clients whose installation failed. They must still be blocked."""
         if not states:
             return
         reasons = await self._clear_away(states, await self._delete_sas(states))
@@ -258,11 +268,11 @@ class ClientInstaller:
             self._report(Report(event="undo-incomplete", client=client, detail=reason))
 
     def expect_route(self, effect: RouteClient) -> None:
-        """A client is here: from now on nobody else's removal may take its policies along."""
+        """Mark a client as served, so that removing another client does not delete its policies."""
         self._backends.serve(effect.client, effect.state)
 
     async def route(self, batch: Sequence[RouteClient]) -> tuple[Input, ...]:
-        """Add routes where they are ours to make, or delete them. Refusals are reported."""
+        """Add or delete the routes that gossipsa manages. Failures are logged."""
         here = {effect.client: effect.state for effect in batch if effect.present}
         gone = {effect.client: effect.state for effect in batch if not effect.present}
         for effect in batch:
@@ -277,11 +287,11 @@ class ClientInstaller:
         )
 
     def is_outdated(self, client: ClientId, state: ClientState) -> bool:
-        """True if a client needs other routes than it has from us."""
+        """Tell whether a client's routes no longer match its SAs."""
         return self._backends.is_outdated(client, state)
 
     async def route_anew(self, batch: Sequence[RouteAnew]) -> tuple[Input, ...]:
-        """The IKE daemon may give new SAs another interface than it gave those that it imported."""
+        """Refresh routes: the IKE daemon may bind new SAs to another interface than the imported ones."""
         outdated = {
             effect.client: effect.state for effect in batch if self.is_outdated(effect.client, effect.state)
         }
@@ -293,7 +303,7 @@ class ClientInstaller:
             self._report(Report(event="route-refused", client=client, detail=reason))
 
     async def _note_last_counters(self, states: States) -> None:
-        """Whoever serves these clients next may want to know what was received here."""
+        """Save the final counters, from which the next owner updates its replay windows."""
         try:
             sas = await self._backends.kernel_sas_of(
                 [sa_id for state in states.values() for sa_id in sa_ids(state)]
@@ -310,10 +320,10 @@ class ClientInstaller:
     async def _clear_away(
         self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
     ) -> Reasons:
-        """Everything but the kernel's SAs, which are deleted already.
+        """Delete everything that is left of clients after their SAs have been deleted.
 
         Args:
-            undeleted: clients of which an SA could not be deleted: they stay blocked.
+            undeleted: clients with an SA that could not be deleted. They stay blocked.
             own: clients whose home is this gateway. Their guards do not expire.
         """
         backends = self._backends
@@ -321,7 +331,7 @@ class ClientInstaller:
         unguarded |= await backends.guard_departing(without(states, own), lasting=False)
         reasons, strangers = await backends.forget(states)
         reasons |= await backends.delete_routes(states)
-        # While they are blocked: a policy without its SA makes the kernel ask for a new one.
+        # Before unblocking: a policy without its SA makes the kernel ask for a new one.
         reasons |= await backends.delete_policies(only(states, strangers))
         for client, reason in (unguarded | await backends.guard_departed(states)).items():
             self._report(Report(event="guard-refused", client=client, detail=reason))
@@ -329,32 +339,31 @@ class ClientInstaller:
         return reasons | undeleted
 
     def _take_first_reasons(self, clients: Iterable[ClientId]) -> Reasons:
-        """What went wrong in the first part, of these clients."""
+        """Return and forget the failures of these clients in the first part."""
         return {
             client: self._first_reasons.pop(client) for client in clients if client in self._first_reasons
         }
 
+    def _fences(self, effect: InstallClient) -> tuple[list[SetPacketLimit], list[SetNumbers]]:
+        """Return the packet limits and sequence numbers for every SA of a client.
 
-def _fences(effect: InstallClient) -> tuple[list[SetPacketLimit], list[SetNumbers]]:
-    """Limits and numbers for every SA of a client.
-
-    Raises:
-        ValueError: a CHILD_SA of which nothing is said, or too much: it would use others' numbers again.
-    """
-    by_spi = {entry.outbound_spi: entry for entry in effect.numbers}
-    limits: list[SetPacketLimit] = []
-    numbers: list[SetNumbers] = []
-    for outbound, inbound in sa_pairs(effect.state):
-        entry = by_spi.get(outbound.spi)
-        if entry is None or entry.sent > entry.packet_limit:
-            raise ValueError(f"no sequence numbers are available for SPI {outbound.spi:08x}")
-        limits.append(lane_limit(outbound, sent=entry.sent, last=entry.packet_limit))
-        numbers.append(SetNumbers(id=outbound, sent=entry.sent))
-        numbers.append(
-            SetNumbers(
-                id=inbound,
-                received=entry.received,
-                window_bitmap=entry.window_bitmap or None,
+        Raises:
+            ValueError: a CHILD_SA has no usable range of numbers, so it would repeat another gateway's.
+        """
+        by_spi = {entry.outbound_spi: entry for entry in effect.numbers}
+        limits: list[SetPacketLimit] = []
+        numbers: list[SetNumbers] = []
+        for outbound, inbound in sa_pairs(effect.state):
+            entry = by_spi.get(outbound.spi)
+            if entry is None or entry.sent > entry.packet_limit:
+                raise ValueError(f"no sequence numbers are available for SPI {outbound.spi:08x}")
+            limits.append(lane_limit(outbound, sent=entry.sent, last=entry.packet_limit))
+            numbers.append(SetNumbers(id=outbound, sent=entry.sent))
+            numbers.append(
+                SetNumbers(
+                    id=inbound,
+                    received=entry.received,
+                    window_bitmap=entry.window_bitmap or None,
+                )
             )
-        )
-    return limits, numbers
+        return limits, numbers

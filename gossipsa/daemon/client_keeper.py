@@ -1,4 +1,4 @@
-"""Keeps clients that are here already: after the IKE daemon restarted, and after we did."""
+"""Recovers this gateway's clients after a restart of the IKE daemon (restore) or of gossipsa (adopt)."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ SENT_MARGIN = 4096
 numbered after the counters were read, and a large one has a number for each of its segments."""
 
 _ADOPTED_AT_ONCE = 256
-"""Some 10 ms of work."""
+"""About 10 ms of work."""
 _LISTED_WITHIN_S = 0.01
-"""A client: fifty times what it takes. Those of whom the IKE daemon has not told by then count as gone."""
+"""Time per client for the IKE daemon's listing, 50 times the usual. After a timeout, all count as absent."""
 
 
 class ClientKeeper:
-    """Carries out RestoreClient and ExpectRequest in batches, no client twice in one, and AdoptClients."""
+    """Carries out AdoptClients, and batches of RestoreClient and ExpectRequest."""
 
     def __init__(
         self, backends: Backends, installer: ClientInstaller, *, report: Callable[[Report], None]
@@ -48,14 +48,14 @@ class ClientKeeper:
         self._report = report
 
     async def restore(self, batch: Sequence[RestoreClient]) -> tuple[Input, ...]:
-        """Put clients back into a restarted IKE daemon, with the numbers that the kernel still has.
+        """Import clients into a restarted IKE daemon, continuing with the kernel's sequence numbers.
 
-        The daemon can install only SAs that are not there, so the kernel's go first; their policies before
-        them, or a packet would leave a larval SA in the way; and the block before all, since nothing may go
-        out in the clear meanwhile. Traffic rests from the block to the unblock.
+        The IKE daemon cannot install an SA that exists, so the old SAs are deleted first. Their policies go
+        before them, or a packet would create a larval SA that is in the way. The block precedes both, so that
+        nothing leaves unencrypted. Traffic is interrupted from the block to the unblock.
         """
         states = {effect.client: effect.state for effect in batch}
-        # A daemon that is up has yet to load its configuration: traffic goes on meanwhile.
+        # A restarted IKE daemon may still be loading its configuration. Traffic flows while we wait.
         unready = await self._backends.ask_ike(
             self._backends.ike.await_configured,
             {client: ImportClient(client=client, state=state) for client, state in states.items()},
@@ -72,11 +72,12 @@ class ClientKeeper:
                 )
                 present, lost = _present(without(states, reasons), sas)
                 reasons |= lost
+                # A record without CHILD_SAs installs no policies: the old ones still carry the traffic.
                 reasons |= await self._backends.for_traffic(
                     self._backends.kernel.delete_outbound_policies,
-                    {client: blocks[client] for client in present},
+                    {client: blocks[client] for client, state in present.items() if state.children},
                 )
-                # From here on there is no way back for those that are left.
+                # The remaining clients have lost their policies: a failure from here on loses the client.
                 for client in without(present, reasons):
                     del untouched[client]
                 reasons |= await self._reinstall(states, without(present, reasons), sas)
@@ -87,7 +88,7 @@ class ClientKeeper:
         return tuple(_outcome(effect, reasons, lost) for effect in batch)
 
     async def expect_requests(self, batch: Sequence[ExpectRequest]) -> tuple[Input, ...]:
-        """Have the IKE daemon wait for what clients ask now. Refusals are reported; nothing is answered."""
+        """Tell the IKE daemon which message IDs the clients use next. Failures are logged."""
         reasons = await self._backends.ask_ike(
             self._backends.ike.expect_requests, {effect.client: effect for effect in batch}
         )
@@ -96,7 +97,7 @@ class ClientKeeper:
         return ()
 
     async def delete_unused_routes(self) -> None:
-        """Withdraw what an earlier boot announced and nobody here serves."""
+        """Delete the routes that an earlier instance added for clients that are no longer here."""
         try:
             answers = await self._backends.delete_unused_routes()
         except KernelError as error:
@@ -108,21 +109,21 @@ class ClientKeeper:
             self._report(Report(event="route-refused", detail=str(refusal)))
 
     async def keep_addresses(self, effect: KeepAddresses) -> None:
-        """Have the IKE daemon's pools lease none of these. It is said again, also to a daemon that starts."""
+        """Keep the IKE daemon's pools from leasing these addresses. The core repeats the request."""
         try:
             await self._backends.ike.keep_addresses(effect.addresses)
         except IkeDaemonError as error:
             self._report(Report(event="addresses-not-kept", detail=str(error)))
 
     async def adopt(self, effect: AdoptClients) -> tuple[Input, ...]:
-        """Find out which clients kernel and IKE daemon still hold, and take up with them.
+        """Find out which clients the IKE daemon still holds, and resume serving them.
 
-        There may be very many: they are told of part by part, and others have their turn in between.
+        The answer comes in several parts, so that a large number of clients does not delay other tasks.
         """
         states = dict(effect.clients)
         try:
             sas = await self._backends.kernel_sas()
-            with trio.fail_after(IKE_TIMEOUT_S + len(states) * _LISTED_WITHIN_S):
+            with self._backends.runtime.fail_after(IKE_TIMEOUT_S + len(states) * _LISTED_WITHIN_S):
                 held = await self._backends.ike.adopt_clients(
                     [ImportClient(client=client, state=state) for client, state in states.items()]
                 )
@@ -137,7 +138,7 @@ class ClientKeeper:
         clients, here = tuple(states), frozenset(held)
         answers = []
         for start in range(0, max(1, len(clients)), _ADOPTED_AT_ONCE):
-            await trio.lowlevel.checkpoint()
+            await self._backends.runtime.checkpoint()
             part = {client: states[client] for client in clients[start : start + _ADOPTED_AT_ONCE]}
             answers.append(await self._adopt_part(part, here, sas))
         return tuple(answers)
@@ -148,7 +149,7 @@ class ClientKeeper:
         here: Set[ClientId],
         sas: Sas,
     ) -> ClientsAdopted:
-        # Whom the daemon holds is here, whatever the kernel has: rekeys may have replaced every SA we knew.
+        # The IKE daemon decides, not the kernel: rekeys may have replaced every SA in the record.
         kept = {client: state for client, state in states.items() if client in here}
         await self._take_up(kept)
         return ClientsAdopted(
@@ -160,11 +161,11 @@ class ClientKeeper:
     async def _reinstall(
         self, whole: Mapping[ClientId, ClientState], states: Mapping[ClientId, ClientState], sas: Sas
     ) -> Reasons:
-        """Delete kernel SAs, import, set limits and numbers, unblock, activate.
+        """Delete the kernel's SAs, import, set limits and numbers, unblock, and activate.
 
         Args:
-            whole: the clients with all the CHILD_SAs that they are said to have.
-            states: those to restore, with the CHILD_SAs that the kernel has.
+            whole: the clients with all the CHILD_SAs in their records.
+            states: the clients to restore, with only the CHILD_SAs that the kernel has.
         """
         backends, kernel, ike = self._backends, self._backends.kernel, self._backends.ike
         reasons = await backends.for_clients(
@@ -192,7 +193,7 @@ class ClientKeeper:
         return reasons
 
     async def _take_up(self, states: Mapping[ClientId, ClientState]) -> None:
-        """What an earlier boot left half done: blocks go. SAs stay as they are."""
+        """Mark adopted clients as served and remove blocks that an earlier instance left."""
         for client, state in states.items():
             self._backends.serve(client, state)
         blocks, _ = blocks_of(states)
@@ -202,7 +203,7 @@ class ClientKeeper:
 
 
 def _outcome(effect: RestoreClient, reasons: Reasons, lost: Reasons) -> Input:
-    """What came of a client. `reasons`: why it was not restored; `lost`: those whose SAs are gone."""
+    """Return a restore's result. `reasons` has all failures, `lost` those whose SAs are gone."""
     client, epoch = effect.client, effect.epoch
     if client in lost:
         return ClientLost(client=client, epoch=epoch, reason=lost[client])
@@ -212,7 +213,7 @@ def _outcome(effect: RestoreClient, reasons: Reasons, lost: Reasons) -> Input:
 
 
 def _present(states: Mapping[ClientId, ClientState], sas: Sas) -> tuple[dict[ClientId, ClientState], Reasons]:
-    """The clients without the CHILD_SAs that the kernel lacks; those that have none left fail."""
+    """Drop the CHILD_SAs that the kernel cannot use. A client that loses all of them fails."""
     present: dict[ClientId, ClientState] = {}
     reasons: Reasons = {}
     for client, state in states.items():

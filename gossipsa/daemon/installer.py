@@ -1,7 +1,7 @@
-"""Takes the core's effects on clients, and has them carried out: in order for each client, in batches across.
+"""Queues the core's effects on clients and runs them: in order for each client, batched across clients.
 
-Each part of each kind of effect has a worker of its own, so that deleting the SAs of a client that another
-gateway owns now never waits for an import. An effect waits for those of the same client before it.
+Each part of each kind of effect has its own worker. So deleting the SAs of a client that another gateway now
+owns never waits for an import.
 """
 
 from __future__ import annotations
@@ -112,6 +112,27 @@ _TELLING: Part = (ActivateClient, 1)
 Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
 
 
+def procedures_by_effect(
+    clients: ClientInstaller, keeper: ClientKeeper, numbers: NumberKeeper
+) -> Mapping[type[Effect], tuple[Procedure, ...]]:
+    """Return the procedures that carry out each kind of effect, in order. The simulator runs them too."""
+    return {
+        InstallClient: (clients.install,),
+        ActivateClient: (clients.let_through, clients.activate),
+        UnblockClient: (clients.unblock,),
+        RemoveClient: (clients.cut_off, clients.remove),
+        RestoreClient: (keeper.restore,),
+        ExpectRequest: (keeper.expect_requests,),
+        RouteClient: (clients.route,),
+        RouteAnew: (clients.route_anew,),
+        MoveNumbers: (numbers.move,),
+        CloseWindow: (numbers.close_windows,),
+        RekeyChild: (numbers.rekey,),
+        RekeyIkeSa: (numbers.ask_for_rekeys,),
+        RekeyUnknownChildren: (numbers.ask_for_rekeys,),
+    }
+
+
 class ClientOrder:
     """Which effects may begin: the oldest of each client, in the order in which they came. Pure."""
 
@@ -179,21 +200,7 @@ class Installer:
         report: Callable[[Report], None],
         adoption_wait_s: float = 20.0,
     ) -> None:
-        self._parts: Mapping[type[Effect], tuple[Procedure, ...]] = {
-            InstallClient: (clients.install,),
-            ActivateClient: (clients.let_through, clients.activate),
-            UnblockClient: (clients.unblock,),
-            RemoveClient: (clients.cut_off, clients.remove),
-            RestoreClient: (keeper.restore,),
-            ExpectRequest: (keeper.expect_requests,),
-            RouteClient: (clients.route,),
-            RouteAnew: (clients.route_anew,),
-            MoveNumbers: (numbers.move,),
-            CloseWindow: (numbers.close_windows,),
-            RekeyChild: (numbers.rekey,),
-            RekeyIkeSa: (numbers.ask_for_rekeys,),
-            RekeyUnknownChildren: (numbers.ask_for_rekeys,),
-        }
+        self._parts = procedures_by_effect(clients, keeper, numbers)
         self._keeper = keeper
         self._checker = checker
         self._answer = answer

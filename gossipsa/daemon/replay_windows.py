@@ -1,16 +1,14 @@
-"""Closes the replay windows of inbound SAs that are in use.
+"""Marks sequence numbers as received in inbound SAs that are in use.
 
-A kernel's window can only be written as a whole. What arrives between reading and writing is forgotten, and
-could be accepted again. So the SA is read once more: if nothing arrived meanwhile, nothing was forgotten. If
-something did, all that can have arrived by then is to count as received. That is written when the SA is quiet
-again; if it is not, what was forgotten soon lies behind the window.
+The kernel's replay window can only be written as a whole, so a packet that arrives between reading and
+writing is forgotten and could be replayed. The SA is therefore read again afterwards. If packets arrived, the
+write is repeated with every number that they can have had, once the SA is idle. If it never is, the forgotten
+numbers soon fall behind the window.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-
-import trio
 
 from gossipsa.daemon.backends import Backends, Reasons
 from gossipsa.errors import KernelError
@@ -23,19 +21,19 @@ _WORD_BITS = 32
 
 
 async def close_windows(backends: Backends, changes: Mapping[ClientId, Sequence[SetNumbers]]) -> Reasons:
-    """Count numbers as received, and forget none that arrives meanwhile.
+    """Mark numbers as received, without forgetting packets that arrive meanwhile.
 
     Args:
-        changes: of each client, with `received` and without `sent`.
+        changes: for each client, with `received` set and `sent` unset.
 
     Returns:
-        Why this was not done, for clients of which it was not.
+        The reason for each client that failed.
     """
     clients = {change.id: client for client, of_client in changes.items() for change in of_client}
     waiting = {change.id: change for of_client in changes.values() for change in of_client}
     last: dict[SaId, KernelSa] = {}
     reasons: Reasons = {}
-    give_up_s = trio.current_time() + _GIVE_UP_S
+    give_up_s = backends.runtime.now_s() + _GIVE_UP_S
     try:
         while True:
             before = await backends.kernel_sas_of(tuple(waiting))
@@ -52,25 +50,25 @@ async def close_windows(backends: Backends, changes: Mapping[ClientId, Sequence[
                     waiting[sa_id] = _all_until_now(change, before[sa_id], last[sa_id])
             if not waiting:
                 return reasons
-            if trio.current_time() > give_up_s:
+            if backends.runtime.now_s() > give_up_s:
                 return reasons | {
                     clients[sa_id]: "cannot close the replay window, because packets kept arriving"
                     for sa_id in waiting
                 }
-            await trio.sleep(_PAUSE_S)
+            await backends.runtime.sleep(_PAUSE_S)
     except KernelError as error:
         return reasons | {clients[sa_id]: str(error) for sa_id in waiting}
 
 
 def _lies_behind(change: SetNumbers, sas: Mapping[SaId, KernelSa]) -> bool:
-    """True if the SA takes none of these numbers any more."""
+    """Tell whether all these numbers are already behind the SA's window."""
     sa = sas.get(change.id)
     assert change.received is not None
     return sa is not None and sa.received >= change.received + len(sa.window_bitmap) * _WORD_BITS
 
 
 def _has_received(sa_id: SaId, before: Mapping[SaId, KernelSa], after: Mapping[SaId, KernelSa]) -> bool:
-    """True if an SA that is still there took packets between two readings."""
+    """Tell whether an SA received packets between two readings."""
     return sa_id in before and sa_id in after and after[sa_id].packets != before[sa_id].packets
 
 

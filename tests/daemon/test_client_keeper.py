@@ -150,6 +150,20 @@ async def test_what_fails_later_leaves_no_sa_with_numbers_from_zero(operation: O
     assert bench.backends.blocks_held() == 0
 
 
+async def test_restoring_a_record_without_child_sas_leaves_the_traffic_flowing() -> None:
+    """A client that was found without a record has CHILD_SAs that gossipsa does not know until a rekey."""
+    bench = Bench()
+    client, state = await _serving(bench, 1)
+    bench.ike.restart()
+
+    answers = await bench.keeper.restore([_restore_of(client, msgspec.structs.replace(state, children=()))])
+    sent_before = len(bench.escaped(state))
+    bench.kernel.send_traffic()
+
+    assert answers == (ClientRestored(client=client, epoch=EPOCH),)
+    assert len(bench.escaped(state)) > sent_before
+
+
 async def test_adoption_tells_who_is_still_here_and_how_far_they_are() -> None:
     bench = Bench()
     here, here_state = await _serving(bench, 1)
