@@ -15,13 +15,17 @@ from gossipsa.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster
 from sim.faults import Faults
+from sim.install.step_faults import PROCEDURES, Interruption
 from sim.network import ALL_TRAFFIC, Traffic, Weather
+from sim.scenarios.scenario import WARM_UP_NS
 from sim.schedule import Fault, Schedule, ScheduleError
-from sim.virtual_clock import MILLISECOND_NS
+from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
 
 Words = tuple[str, ...]
 
 _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
+_INTERRUPTIONS = ("kill", "charon", "crash", "stall", "fail")
+"""What can interrupt a procedure: a failing request, or a fault of the kind with that name."""
 _COPIES_BESIDE_TICKETS = ("0", "1", "2")
 
 
@@ -148,6 +152,16 @@ def _wavering(random: Random, gateways: Sequence[str], _: Sequence[str]) -> Word
 
 def _return(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((1_000, 2_500, 6_000))),)
+
+
+def _step_time(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
+    return (str(random.choice((50, 500, 3_000))),)
+
+
+def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
+    procedure = random.choice(list(PROCEDURES))
+    step = random.randint(1, PROCEDURES[procedure].steps)
+    return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
 
 
 # Doing.
@@ -316,6 +330,30 @@ def _refuse(faults: Faults, name: str, words: Words, _: int) -> None:
     faults.refuse(name, _REFUSABLE[operation], getattr(errno, error), int(requests))
 
 
+def _interrupt(scene: Scene, words: Words, lasts_ns: int) -> None:
+    """Arm a fault. Its duration counts from the moment at which it strikes."""
+    gateways, procedure, step, kind = words
+    if kind not in _INTERRUPTIONS:
+        raise ValueError(f"the fault must be one of {', '.join(_INTERRUPTIONS)}")
+
+    def strike(gateway: str) -> None:
+        remaining_ns = max(0, healed_ns - scene.cluster.clock.now_ns)
+        KINDS[kind].inflict(scene, (gateway,), min(lasts_ns, remaining_ns))
+
+    healed_ns = SECOND_NS + WARM_UP_NS + scene.schedule.healed_ms * MILLISECOND_NS
+    scene.faults.interrupt(
+        scene.cluster.hosts if gateways == "any" else _names(scene, gateways),
+        Interruption(
+            procedure=PROCEDURES[procedure].effect, step=int(step), strike=None if kind == "fail" else strike
+        ),
+    )
+
+
+def _slow_steps(scene: Scene, words: Words, lasts_ns: int) -> None:
+    (step_max_us,) = words
+    scene.faults.slow_steps(int(step_max_us) * MICROSECOND_NS, lasts_ns)
+
+
 KINDS: Mapping[str, FaultKind] = MappingProxyType(
     {
         "crash": FaultKind(
@@ -418,6 +456,9 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             inflict=_for_a_node(lambda faults, name, _, __: faults.replay_traffic(name)),
         ),
         "reconnect": FaultKind(weight=1, lasts_ms=None, draw=_reconnection, inflict=_reconnect),
+        # Drawn from a random stream of their own, by `draw_schedule`.
+        "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
+        "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
         # Drawn by sim/tickets/campaign.py alone.
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
         # These are drawn for service addresses alone, by sim/addresses/campaign.py.

@@ -5,11 +5,15 @@ from __future__ import annotations
 import errno
 from collections import deque
 from collections.abc import Iterable
+from functools import partial
 
 from gossipsa.core import inputs
+from gossipsa.ipsec.security_association import ClientState
 from gossipsa.kernel.memory_sad import Operation
 from sim.cluster import Cluster
 from sim.host import Host
+from sim.install.step_faults import Interruption
+from sim.negotiation import client_name
 from sim.network import ALL_TRAFFIC, CLIENT_TRAFFIC, MESH_TRAFFIC, Cut, Traffic, Weather
 from sim.observations import FaultInjected
 from sim.virtual_clock import MILLISECOND_NS
@@ -17,6 +21,8 @@ from sim.virtual_clock import MILLISECOND_NS
 _LEAVING_NS = 300 * MILLISECOND_NS
 """From the operator's word to the end of the process."""
 _REFUSALS_MAX = 64
+_EXTRA_SERIALS = 1 << 32
+"""Packets sent between steps are numbered from here, apart from a client's regular traffic."""
 
 
 class Faults:
@@ -24,6 +30,7 @@ class Faults:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
+        self._extra_packets = 0
 
     # Hosts and processes.
 
@@ -135,6 +142,34 @@ class Faults:
         refusals = self._host(name).refusals.setdefault(operation, deque(maxlen=_REFUSALS_MAX))
         refusals.extend([error] * requests)
         self._tell("kernel-refuses", f"{name} {operation.value} {errno.errorcode[error]} {requests} times")
+
+    def interrupt(self, names: Iterable[str], interruption: Interruption) -> None:
+        """Arm a fault for the first of these gateways on which a procedure reaches the step."""
+        for name in names:
+            self._host(name).step_faults.interruptions.append(interruption)
+        self._changed()
+
+    def slow_steps(self, step_max_ns: int, duration_ns: int) -> None:
+        """On all gateways, let each step of a procedure take time, and send traffic before each."""
+        hosts = self._cluster.hosts.values()
+        for host in hosts:
+            host.step_faults.step_max_ns = step_max_ns
+            host.step_faults.send_traffic = partial(self._send_traffic, host)
+        self._changed()
+
+        def end() -> None:
+            for host in hosts:
+                host.step_faults.step_max_ns = 0
+                host.step_faults.send_traffic = None
+
+        self._cluster.clock.after(duration_ns, end)
+
+    def _send_traffic(self, host: Host, state: ClientState) -> None:
+        client = self._cluster.clients.get(client_name(state))
+        if client is not None and not client.is_dismissed:
+            host.send_inner(client.name, client.inner_address)
+            self._extra_packets += 1
+            client.send_data(_EXTRA_SERIALS + self._extra_packets)
 
     def roam(self, client: str) -> None:
         """The client's address changes."""
@@ -252,6 +287,7 @@ class Faults:
             if not host.is_up:
                 host.power_on()
             host.refusals.clear()
+            host.step_faults.clear()
             host.host_clock.drift(0)
             if host.process is not None:
                 host.process.handling_ns = 0

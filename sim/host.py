@@ -31,6 +31,7 @@ from gossipsa.wire.trust import TrustList
 from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock
 from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
+from sim.install.step_faults import StepFaults
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
 from sim.observations import (
@@ -127,6 +128,7 @@ class Host:
         self._ike_daemons = 0
         self.refusals: dict[Operation, deque[int]] = {}
         """What the kernel will answer to the next requests of gossipsa: by operation, errors to come."""
+        self.step_faults = StepFaults()
 
     def random_stream(self, *purpose: object) -> Random:
         """This host's stream for a purpose."""
@@ -280,6 +282,10 @@ class Host:
         """The operator stops gossipsa in good order: it tells the mesh."""
         self._feed(inputs.LeaveRequested())
         self._broke("gossipsa-leaves")
+
+    def note_failed_request(self) -> None:
+        """Tell the checkers that a request to the kernel or the IKE daemon was made to fail."""
+        self._broke("request-failed")
 
     def _broke(self, what: str) -> None:
         self.note(what)

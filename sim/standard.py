@@ -48,6 +48,9 @@ _CLUSTER = ClusterSettings(
 """At the interval of the profile, a sixth of all events would be more pings between gateways that live."""
 _SITES_WITH_SEVERAL = 0.15
 """Part of all seeds in which every two clients are two connections of one site."""
+_WITH_STEP_FAULTS = 0.5
+"""The share of seeds in which procedures take time for each step and may be interrupted."""
+_INTERRUPTIONS_MAX = 4
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
 _WORST = (
     "rekey",
@@ -80,6 +83,7 @@ def draw_schedule(seed: int) -> Schedule:
         if fault.kind in _DEATHS and random.random() < 0.6:
             faults.append(_at_the_worst_moment(random, fault, names, peers))
         at_ms += random.expovariate(1 / _BETWEEN_MS)
+    faults += _draw_step_faults(seed, names, peers)
     return Schedule(gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 
 
@@ -118,6 +122,17 @@ def run_schedule(
     )
     outcome = run(scenario, seed, copy_trace_to=copy_trace_to, **planted)
     return replace(outcome, reproduction=f"python -m sim replay '{schedule}' --seed {seed}")
+
+
+def _draw_step_faults(seed: int, gateways: list[str], clients: list[str]) -> list[Fault]:
+    """Draw the faults between the steps of procedures. Their own stream leaves the other faults unchanged."""
+    random = RandomStreams(seed).stream("step faults")
+    if random.random() >= _WITH_STEP_FAULTS:
+        return []
+    faults = [draw_fault(random, "steps", 0, gateways, clients)]
+    for _ in range(random.randrange(_INTERRUPTIONS_MAX + 1)):
+        faults.append(draw_fault(random, "interrupt", random.randrange(FAULTS_MS // 2), gateways, clients))
+    return faults
 
 
 def _at_the_worst_moment(random: Random, death: Fault, gateways: list[str], clients: list[str]) -> Fault:

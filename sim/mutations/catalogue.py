@@ -173,6 +173,27 @@ MUTATIONS = (
         plant=lambda: planted(make_driver=drivers.NoBlock),
     ),
     Mutation(
+        name="block_after_import",
+        summary="traffic is blocked only after the IKE daemon has installed the SAs",
+        where="g2 c1; 0 steps 500 +3000; 100 charon g1 +100",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.LateBlock),
+    ),
+    Mutation(
+        name="block_failure_ignored",
+        summary="an installation continues although its block has failed",
+        where="g2 c1; 0 steps 500 +3000; 0 interrupt any install 1 fail; 100 crash g1 +3000",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.IgnoresBlockFailure),
+    ),
+    Mutation(
+        name="unfinished_import_adopted",
+        summary="a restarted gossipsa unblocks SAs whose numbers were never set",
+        where="g2 c1; 0 interrupt any restore 7 kill +200; 100 charon g1 +100",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.AdoptsUnfinishedImports),
+    ),
+    Mutation(
         name="answer_not_awaited",
         summary="a taker activates a client as soon as it has sent the redirect",
         where=_KILL_UNHEARD,

@@ -1,61 +1,169 @@
-"""Drivers and clients with bugs."""
+"""Bugs planted in the daemon's install procedures, in the driver and in the client.
+
+A bug in a procedure is a subclass of the daemon's own class that gets one thing wrong. All else is real code.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-import msgspec
+from msgspec.structs import replace
 
 from gossipsa.addresses.listening import ListenForClients
 from gossipsa.core import effects
-from gossipsa.core.effects import Effect, OutboundNumbers
-from gossipsa.daemon.client_parts import outbound_blocks
+from gossipsa.core.effects import Effect
+from gossipsa.core.inputs import ClientActivated, Input
+from gossipsa.daemon.backends import Backends, Reasons
+from gossipsa.daemon.client_installer import ClientInstaller, States
+from gossipsa.daemon.client_parts import Pair, blocks_of
 from gossipsa.identifiers import ClientId, IpAddress
-from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import UNLIMITED_PACKETS, Answer, SaId, SetPacketLimit
+from gossipsa.kernel.backend import UNLIMITED_PACKETS, SetNumbers, SetPacketLimit
 from sim.client import Client
 from sim.driver import Driver
+from sim.ike_daemon import DaemonSession
+from sim.install.ike_adapter import SimulatedIkeAdapter
+
+_Fences = tuple[list[SetPacketLimit], list[SetNumbers]]
 
 
 class FromZero(Driver):
-    """Installs a taken client with its sequence numbers at zero."""
+    """Installs a client with its outbound sequence numbers at zero."""
 
-    def set_numbers(self, state: ClientState, numbers: OutboundNumbers) -> list[Answer]:
-        return super().set_numbers(state, msgspec.structs.replace(numbers, sent=0))
+    class _Installer(ClientInstaller):
+        def _fences(self, effect: effects.InstallClient) -> _Fences:
+            limits, numbers = super()._fences(effect)
+            return limits, [each for each in numbers if each.sent is None]
+
+    installer_class = _Installer
 
 
 class NoFence(Driver):
-    """Sets no packet limit."""
+    """Sets no hard packet limit."""
 
-    def limit(self, outbound: SaId, numbers: OutboundNumbers) -> SetPacketLimit:
-        return SetPacketLimit(id=outbound, soft=super().limit(outbound, numbers).soft, hard=UNLIMITED_PACKETS)
+    class _Installer(ClientInstaller):
+        def _fences(self, effect: effects.InstallClient) -> _Fences:
+            limits, numbers = super()._fences(effect)
+            return [replace(each, hard=UNLIMITED_PACKETS) for each in limits], numbers
 
-
-class NoBlock(Driver):
-    """Lets ESP out as soon as the numbers of an SA are set."""
-
-    def _finish_install(self, effect: effects.InstallClient) -> None:
-        super()._finish_install(effect)
-        self.unblock(effect.client)
-
-
-class Careless(Driver):
-    """Deletes policies towards an address, whoever has it."""
-
-    def _take_out(self, client: ClientId, state: ClientState) -> None:
-        super()._take_out(client, state)
-        self.host.kernel.delete_outbound_policies(outbound_blocks(state))
+    installer_class = _Installer
 
 
 class NoWindow(Driver):
-    """Installs a taken client as if it had never sent anything."""
+    """Installs a client with an empty replay window."""
 
-    def set_numbers(self, state: ClientState, numbers: OutboundNumbers) -> list[Answer]:
-        return super().set_numbers(state, msgspec.structs.replace(numbers, received=0, window_bitmap=()))
+    class _Installer(ClientInstaller):
+        def _fences(self, effect: effects.InstallClient) -> _Fences:
+            limits, numbers = super()._fences(effect)
+            return limits, [each for each in numbers if each.received is None]
+
+    installer_class = _Installer
+
+
+class NoBlock(Driver):
+    """Unblocks a client at the end of its installation, before it has answered."""
+
+    class _Installer(ClientInstaller):
+        async def install(self, batch: Sequence[effects.InstallClient]) -> tuple[Input, ...]:
+            answers = await super().install(batch)
+            await self._backends.unblock([effect.client for effect in batch])
+            return answers
+
+    installer_class = _Installer
+
+
+class LateBlock(Driver):
+    """Blocks traffic one step late: after the IKE daemon has installed SAs that count from zero."""
+
+    class _Backends(Backends):
+        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
+            return {}
+
+    class _Installer(ClientInstaller):
+        async def await_sas(self, states: States) -> Reasons:
+            reasons = await Backends.block(self._backends, blocks_of(states)[0])
+            return reasons | await super().await_sas(states)
+
+    backends_class = _Backends
+    installer_class = _Installer
+
+
+class IgnoresBlockFailure(Driver):
+    """Continues with an installation although the kernel refused the block."""
+
+    class _Backends(Backends):
+        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
+            await super().block(blocks)
+            return {}
+
+    backends_class = _Backends
+
+
+class AdoptsUnfinishedImports(Driver):
+    """Adopts, and so unblocks, a client whose import was interrupted before its numbers were set."""
+
+    class _Adapter(SimulatedIkeAdapter):
+        def _is_unfinished_import(self, known: DaemonSession) -> bool:
+            return False
+
+    ike_adapter_class = _Adapter
+
+
+class Careless(Driver):
+    """Deletes the policies for a removed client's addresses even if another connection uses them."""
+
+    class _Backends(Backends):
+        async def forget(self, clients: Iterable[ClientId]) -> tuple[Reasons, tuple[ClientId, ...]]:
+            clients = tuple(clients)
+            reasons, _ = await super().forget(clients)
+            return reasons, clients
+
+        async def delete_policies(self, states: States) -> Reasons:
+            return await self.for_traffic(self.kernel.delete_outbound_policies, blocks_of(states)[0])
+
+    backends_class = _Backends
+
+
+class Greedy(Driver):
+    """Reports a client as removed, but leaves its SAs and routes in place."""
+
+    class _Installer(ClientInstaller):
+        async def cut_off(self, batch: Sequence[effects.RemoveClient]) -> tuple[Input, ...]:
+            return ()
+
+        async def _clear_away(
+            self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
+        ) -> Reasons:
+            return {}
+
+    installer_class = _Installer
+
+
+class KeepsRoutes(Driver):
+    """Never deletes a client's routes."""
+
+    class _Backends(Backends):
+        async def delete_routes(self, states: States) -> Reasons:
+            for client in states:
+                self.leave(client)
+            return {}
+
+    backends_class = _Backends
+
+
+class Rude(Driver):
+    """Deletes the IKE_SA of a client that it has just taken over."""
+
+    def _answer(self, answers: Iterable[Input]) -> None:
+        for answer in answers:
+            super()._answer([answer])
+            daemon = self.host.ike_daemon
+            if isinstance(answer, ClientActivated) and daemon and (known := daemon.find(answer.client)):
+                known.session.dismiss()
 
 
 class NoQuestions(Driver):
-    """Claims that no IKE daemon ever answered: nothing vetoes."""
+    """Sends no liveness probe, so a running IKE daemon cannot veto a takeover."""
 
     def probe_ike(self, effect: effects.ProbeIke) -> None:
         pass
@@ -84,41 +192,13 @@ class Speechless(Without):
 
 
 class Deaf(Without):
-    """Tells of no packet of clients that refuse nothing."""
+    """Does not listen for packets from the clients of a service address."""
 
     dropped = ListenForClients
 
 
-class Greedy(Driver):
-    """Has the IKE daemon forget a client that is to be removed, and keeps its SAs and routes."""
-
-    def take_out(self, effect: effects.RemoveClient) -> None:
-        daemon = self.host.ike_daemon
-        known = daemon.find(effect.client) if daemon is not None else None
-        if daemon is not None and known is not None:
-            daemon.forget(known)
-
-
-class KeepsRoutes(Driver):
-    """Never withdraws the route of a client."""
-
-    def delete_routes(self, client: ClientId, state: ClientState) -> None:
-        pass
-
-
-class Rude(Driver):
-    """Deletes the IKE_SA of the client that it has just taken over."""
-
-    def activate(self, effect: effects.ActivateClient) -> None:
-        super().activate(effect)
-        daemon = self.host.ike_daemon
-        known = daemon.find(effect.client) if daemon is not None else None
-        if known is not None:
-            known.session.dismiss()
-
-
 class WithoutWindow(Client):
-    """Takes a packet as often as it comes."""
+    """Has no replay window: accepts every copy of a packet."""
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
         super().__init__(*arguments, **named)

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from gossipsa.core.effects import InstallClient
+from collections.abc import Sequence
+
 from gossipsa.core.settings import TakeoverSettings
+from gossipsa.daemon.ike_daemon import Answer, ImportClient
+from gossipsa.errors import IkeDaemonError
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver
 from sim.faults import Faults
+from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.virtual_clock import SECOND_NS
 
 _RETRY_S = 10
@@ -15,8 +19,11 @@ _RETRY_S = 10
 class _Unable(Driver):
     """Has an IKE daemon that takes nobody."""
 
-    def _begin_install(self, effect: InstallClient) -> None:
-        self._fail(effect.client, effect.epoch, "there is no connection for it")
+    class _Adapter(SimulatedIkeAdapter):
+        async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+            return (IkeDaemonError("there is no connection for it"),) * len(clients)
+
+    ike_adapter_class = _Adapter
 
 
 def test_refused_client_is_not_passed_to_and_fro() -> None:

@@ -1,0 +1,168 @@
+"""The daemon's `IkeDaemon` interface on a simulated host. It answers as the strongSwan adapter does."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NoReturn
+
+from gossipsa.daemon.ike_daemon import ActivateClient, Answer, ExpectRequest, ImportClient
+from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
+from gossipsa.identifiers import BootId, ClientId, IpAddress
+from gossipsa.ipsec.security_association import ChildSa
+from gossipsa.kernel.client_sas import client_sas
+from gossipsa.kernel.memory_sad import Operation
+from sim.host import Host
+from sim.ike_daemon import DaemonSession
+from sim.install.kernel_adapter import ask_kernel
+from sim.install.steps import Steps
+
+_DOWN = "the IKE daemon is down"
+_NOT_HELD = "the IKE daemon does not have the client"
+
+
+class SimulatedIkeAdapter:
+    """Implements `gossipsa.daemon.ike_daemon.IkeDaemon`. Each request that changes something is a step."""
+
+    def __init__(self, host: Host, steps: Steps) -> None:
+        self._host = host
+        self._steps = steps
+        self._changed_unseen: list[DaemonSession] = []
+        """Adopted clients whose state is newer than their record."""
+
+    @property
+    def heeds_expiry(self) -> bool:
+        return False
+
+    def events(self) -> NoReturn:
+        raise AssertionError("a simulated host passes the IKE daemon's events to the core itself")
+
+    async def run(self, *, task_status: object = None) -> None:
+        raise AssertionError("a simulated IKE daemon runs on the virtual clock")
+
+    async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        if self._host.ike_daemon is None:
+            raise IkeDaemonUnavailableError(_DOWN)
+        return (None,) * len(clients)
+
+    async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Every simulated IKE daemon is configured for every client."""
+        return (None,) * len(clients)
+
+    async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Add passive sessions. As with charon, their SAs are usable at once and count from zero."""
+        await self._begin("import")
+        answers = tuple(map(self._import, clients))
+        if None in answers:
+            await self._steps.wait_for_import()
+        return answers
+
+    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]:
+        await self._begin("activate")
+        answers: list[Answer] = []
+        for activation in clients:
+            known = self._find(activation.client)
+            answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
+            if known is not None:
+                known.session.activate(activation.message_id_initiator)
+                known.told = known.state
+        return tuple(answers)
+
+    async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
+        await self._begin("expect request")
+        answers: list[Answer] = []
+        for request in requests:
+            known = self._find(request.client)
+            answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
+            if known is not None:
+                known.session.expect(request.message_id, is_repeated=request.is_repeated)
+        return tuple(answers)
+
+    async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
+        await self._begin("forget")
+        answers: list[Answer] = []
+        for known in map(self._find, clients):
+            answers.append(ClientNotHeldError(_NOT_HELD) if known is None else None)
+            if known is not None:
+                self._drop(known)
+        return tuple(answers)
+
+    async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
+        await self._begin("adopt")
+        daemon, held = self._host.ike_daemon, []
+        for each in clients:
+            known = None if daemon is None else daemon.find_by_ike_sas(each.state)
+            if known is None or self._is_unfinished_import(known):
+                continue
+            held.append(each.client)
+            known.client, known.told, known.follower = each.client, each.state, self._boot
+            known.untold_spis -= {child.inbound_spi for child in each.state.children}
+            if known.state != each.state:
+                self._changed_unseen.append(known)
+        for known in tuple(daemon or ()):
+            if self._is_unfinished_import(known):
+                self._drop(known)
+        return tuple(held)
+
+    def report_after_adoption(self) -> None:
+        """Report what changed while gossipsa was down, and the clients of which it found no record."""
+        changed, self._changed_unseen = self._changed_unseen, []
+        daemon = self._host.ike_daemon
+        if daemon is None:
+            return
+        for known in changed:
+            if known in daemon:
+                self._host.client_changed(known)
+        for known in tuple(daemon):
+            if known.follower != self._boot and not known.session.is_passive:
+                daemon.resynchronise(known, follower=self._boot)
+
+    async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
+        """Simulated IKE daemons have no pools."""
+
+    async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
+        (await self._for_rekey(client)).session.rekey_child(child.outbound_spi)
+
+    async def rekey_unknown_children(self, client: ClientId) -> None:
+        (await self._for_rekey(client)).rekey_untold()
+
+    async def rekey_ike_sa(self, client: ClientId) -> None:
+        (await self._for_rekey(client)).session.rekey_ike()
+
+    @property
+    def _boot(self) -> BootId:
+        assert self._host.process is not None
+        return self._host.process.boot
+
+    def _is_unfinished_import(self, known: DaemonSession) -> bool:
+        return known.session.is_passive and known.follower != self._boot
+
+    def _import(self, each: ImportClient) -> Answer:
+        host, daemon = self._host, self._host.ike_daemon
+        if daemon is None:
+            return IkeDaemonUnavailableError(_DOWN)
+        if (present := daemon.find_by_ike_sas(each.state)) is not None:
+            # An import begins by deleting what the IKE daemon has of the same IKE_SAs.
+            self._drop(present)
+        daemon.import_client(each.client, each.state, is_passive=True, follower=self._boot)
+        answers = ask_kernel(host, Operation.ADD_SAS, host.kernel.add_sas, client_sas(each.state))
+        return next((IkeDaemonError(str(answer)) for answer in answers if answer is not None), None)
+
+    def _drop(self, known: DaemonSession) -> None:
+        """Delete a session with its SAs and policies, without notifying the client."""
+        assert self._host.ike_daemon is not None
+        self._host.kernel.delete_sas([sa.id for sa in client_sas(known.state)])
+        self._host.ike_daemon.forget(known)
+
+    def _find(self, client: ClientId) -> DaemonSession | None:
+        daemon = self._host.ike_daemon
+        return None if daemon is None else daemon.find(client)
+
+    async def _for_rekey(self, client: ClientId) -> DaemonSession:
+        await self._begin("rekey")
+        if (known := self._find(client)) is None:
+            raise IkeDaemonError(_NOT_HELD)
+        return known
+
+    async def _begin(self, request: str) -> None:
+        if not await self._steps.begin(request):
+            raise IkeDaemonUnavailableError(f"{request}: injected failure")

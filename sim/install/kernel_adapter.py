@@ -1,0 +1,139 @@
+"""The daemon's `Kernel` interface on a simulated host."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable, Mapping, Sequence
+from typing import NoReturn, TypeVar
+
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.traffic_selector import Network
+from gossipsa.kernel.backend import (
+    Answer,
+    ClientRoute,
+    Destination,
+    KernelSa,
+    NewSa,
+    OutboundBlock,
+    SaId,
+    SetNumbers,
+    SetPacketLimit,
+)
+from gossipsa.kernel.memory_sad import Operation
+from sim.host import Host
+from sim.install.steps import Steps
+
+T = TypeVar("T")
+
+
+def ask_kernel(
+    host: Host, operation: Operation, call: Callable[[Sequence[T]], tuple[Answer, ...]], items: Sequence[T]
+) -> tuple[Answer, ...]:
+    """Call the host's kernel, which first refuses as many items as `refuse` faults have ordered."""
+    refusals = host.refusals.get(operation)
+    for _ in items:
+        if refusals:
+            host.kernel.refuse_next(operation, refusals.popleft())
+    return call(items)
+
+
+class SimulatedKernelAdapter:
+    """Implements `gossipsa.kernel.backend.Kernel`. Each request that reaches the kernel is a step.
+
+    Simulated hosts have no interfaces and no default route, so route checks and guards do nothing.
+    """
+
+    def __init__(self, host: Host, steps: Steps) -> None:
+        self._host = host
+        self._kernel = host.kernel
+        self._steps = steps
+
+    async def sas(self) -> tuple[KernelSa, ...]:
+        await self._begin("list SAs")
+        return self._kernel.sas()
+
+    async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
+        await self._begin("read SAs")
+        return self._kernel.sas_of(ids)
+
+    async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
+        return await self._change(Operation.SET_NUMBERS, self._kernel.set_numbers, changes)
+
+    async def set_packet_limits(self, changes: Sequence[SetPacketLimit]) -> tuple[Answer, ...]:
+        return await self._change(Operation.SET_PACKET_LIMITS, self._kernel.set_packet_limits, changes)
+
+    async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
+        return await self._change(Operation.ADD_SAS, self._kernel.add_sas, sas)
+
+    async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return await self._change(Operation.DELETE_SAS, self._kernel.delete_sas, ids)
+
+    async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """The simulated IKE daemon is asked for rekeys directly: see its adapter's `heeds_expiry`."""
+        raise KernelError("the simulated kernel cannot expire SAs", errno=errno.EOPNOTSUPP)
+
+    async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._change(Operation.BLOCK_OUTBOUND, self._kernel.block_outbound, blocks)
+
+    async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._change(Operation.UNBLOCK_OUTBOUND, self._kernel.unblock_outbound, blocks)
+
+    async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        delete = self._kernel.delete_outbound_policies
+        return await self._change(Operation.DELETE_OUTBOUND_POLICIES, delete, destinations)
+
+    async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        return await self._change(Operation.ADD_ROUTES, self._kernel.add_routes, routes)
+
+    async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return await self._change(Operation.DELETE_ROUTES, self._kernel.delete_routes, destinations)
+
+    async def routes(self) -> tuple[Destination, ...]:
+        await self._begin("list routes")
+        return self._kernel.routes()
+
+    async def route_generations(self) -> Mapping[Destination, int]:
+        await self._begin("list routes")
+        return self._kernel.route_generations()
+
+    async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        return (None,) * len(routes)
+
+    async def guard_networks(
+        self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
+    ) -> None:
+        return
+
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        return (None,) * len(routes)
+
+    async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        return (None,) * len(routes)
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return (None,) * len(destinations)
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return (None,) * len(destinations)
+
+    async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
+        self._host.send_ike_message(source, destination, data)
+
+    def limit_events(self) -> NoReturn:
+        raise AssertionError("a simulated host passes limit events to the core itself")
+
+    def ike_messages(self) -> NoReturn:
+        raise AssertionError("a simulated host passes IKE messages to the core itself")
+
+    async def _change(
+        self, operation: Operation, call: Callable[[Sequence[T]], tuple[Answer, ...]], items: Sequence[T]
+    ) -> tuple[Answer, ...]:
+        await self._begin(operation.value)
+        return ask_kernel(self._host, operation, call, items)
+
+    async def _begin(self, request: str) -> None:
+        if not await self._steps.begin(request):
+            raise KernelError(f"{request}: injected failure", errno=errno.ENOBUFS)

@@ -1,0 +1,35 @@
+"""The daemon's install procedures keep every invariant, wherever a fault interrupts them."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.install.step_faults import PROCEDURES
+from sim.schedule import parse_schedule
+from sim.standard import run_schedule
+
+_CAUSES = {
+    "install": "100 crash g1 +4000",
+    "activate": "100 crash g1 +4000",
+    "remove": "100 drain g1 +4000",
+    "restore": "100 charon g1 +100; 100 drift g1 0 +4000",
+    "renumber": "0 oneway g2,g3 c1 ike +6000; 100 drain g1 +6000",
+}
+"""Faults that make a procedure run."""
+_QUICK = {("restore", 7, "kill"), ("install", 4, "charon"), ("activate", 3, "crash"), ("remove", 3, "fail")}
+_CASES = [
+    pytest.param(name, step, fault, marks=() if (name, step, fault) in _QUICK else pytest.mark.long)
+    for name in _CAUSES
+    for step in range(1, PROCEDURES[name].steps + 1)
+    for fault in ("kill", "charon", "crash", "fail")
+]
+
+
+@pytest.mark.parametrize(("procedure", "step", "fault"), _CASES)
+def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, fault: str) -> None:
+    schedule = (
+        f"g3 c1; 0 steps 500 +4000; 0 interrupt any {procedure} {step} {fault} +300; {_CAUSES[procedure]}"
+    )
+    outcome = run_schedule(parse_schedule(schedule), 1)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    assert outcome.cluster.trace.counts["interrupted"] == 1, "the procedure did not reach this step"
