@@ -40,6 +40,9 @@ KERNEL_TIMEOUT_S = 30.0
 SAS_AT_ONCE = 4_096
 """About 4 ms of work."""
 
+_TRANSIENT_ERRORS = frozenset({errno.EAGAIN, errno.ENOBUFS, errno.ENOMEM})
+_RETRY_DELAYS_S = (0.005, 0.05)
+
 Reasons = dict[ClientId, str]
 """The reason for each client that failed. Clients that succeeded have no entry."""
 
@@ -108,6 +111,28 @@ class Backends:
             if answer is not None:
                 reasons.setdefault(client, str(answer))
         return reasons
+
+    def with_retries(
+        self, call: Callable[[Sequence[Item]], Awaitable[tuple[Answer, ...]]]
+    ) -> Callable[[Sequence[Item]], Awaitable[tuple[Answer, ...]]]:
+        """Wrap an idempotent kernel call so that it repeats the items that failed for lack of resources.
+
+        This is for steps that nothing repeats later. A block that stays would cut a client off for good.
+        """
+
+        async def call_with_retries(items: Sequence[Item]) -> tuple[Answer, ...]:
+            answers = list(await self._call(call, items))
+            for delay_s in _RETRY_DELAYS_S:
+                failed = [at for at, each in enumerate(answers) if each and each.errno in _TRANSIENT_ERRORS]
+                if not failed:
+                    break
+                await self.runtime.sleep(delay_s)
+                repeated = await self._call(call, [items[at] for at in failed])
+                for at, answer in zip(failed, repeated, strict=True):
+                    answers[at] = answer
+            return tuple(answers)
+
+        return call_with_retries
 
     async def for_traffic(
         self,
@@ -235,7 +260,7 @@ class Backends:
                 for block in overruled:
                     self._blocks.drop(block)
                 unneeded[client] = (*released, *overruled)
-            return await self.for_traffic(self.kernel.unblock_outbound, unneeded)
+            return await self.for_traffic(self.with_retries(self.kernel.unblock_outbound), unneeded)
 
     async def check_routes(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Return the clients whose traffic would bypass their SAs."""
@@ -275,10 +300,10 @@ class Backends:
             if is_ours or found:
                 wanted[client] = self._routed[client] = routes
                 outdated[client] = tuple(each for each in released if each not in self._destinations)
-        reasons = await self.for_clients(self._add_routes, wanted)
+        reasons = await self.for_clients(self.with_retries(self._add_routes), wanted)
         returned = {client: self._destinations.of(client) for client in states}
         reasons = await self.for_clients(self.kernel.end_departures, returned) | reasons
-        return await self.for_clients(self.kernel.delete_routes, outdated) | reasons
+        return await self.for_clients(self.with_retries(self.kernel.delete_routes), outdated) | reasons
 
     async def _add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """Add routes, each with the highest generation among the clients that share its destination."""
@@ -311,7 +336,7 @@ class Backends:
                     self.raise_generation(other, generation)
             for destination in unused[client]:
                 inherited.pop(destination, None)
-        return await self.for_clients(self.kernel.delete_routes, unused)
+        return await self.for_clients(self.with_retries(self.kernel.delete_routes), unused)
 
     async def guard_departing(self, states: Mapping[ClientId, ClientState], *, lasting: bool) -> Reasons:
         """Keep traffic for clients off the default route, before their policies are deleted."""
@@ -326,13 +351,13 @@ class Backends:
     async def delete_unused_routes(self) -> tuple[Answer, ...]:
         """Delete the routes that no client needs. Raises KernelError if they cannot be listed."""
         unused = [each for each in await self.kernel.routes() if each not in self._destinations]
-        return await self._call(self.kernel.delete_routes, unused)
+        return await self._call(self.with_retries(self.kernel.delete_routes), unused)
 
     async def delete_policies(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Delete the policies and routes that a dead IKE daemon left, except those of served clients."""
         blocks, _ = blocks_of(states)
         own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
-        reasons = await self.for_traffic(self.kernel.delete_outbound_policies, own)
+        reasons = await self.for_traffic(self.with_retries(self.kernel.delete_outbound_policies), own)
         return await self.for_traffic(self.kernel.delete_ike_routes, own) | reasons
 
     def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:

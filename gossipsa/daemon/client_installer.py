@@ -315,7 +315,8 @@ class ClientInstaller:
 
     async def _delete_sas(self, states: States) -> Reasons:
         ids = {client: sa_ids(state) for client, state in states.items()}
-        return await self._backends.for_clients(self._backends.kernel.delete_sas, ids)
+        backends = self._backends
+        return await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
 
     async def _clear_away(
         self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()

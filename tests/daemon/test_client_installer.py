@@ -107,6 +107,19 @@ async def test_refused_route_is_reported_and_stops_nothing() -> None:
     assert [report.event for report in bench.reports] == ["route-refused"]
 
 
+@pytest.mark.parametrize("failures", [2, 3])
+async def test_unblock_is_retried_twice_if_the_kernel_is_short_of_memory(failures: int) -> None:
+    bench = Bench()
+    client, state = bench.client(1)
+    await bench.installer.install([install_of(client, state)])
+    bench.sad.refuse_next(Operation.UNBLOCK_OUTBOUND, errno.ENOMEM, items=failures)
+
+    (answer,) = await bench.activate(activate_of(client, state))
+    bench.kernel.send_traffic()
+
+    assert isinstance(answer, ClientActivated) == bool(bench.escaped(state)) == (failures == 2)
+
+
 REFUSED_STEPS = {
     "block": lambda bench: bench.sad.refuse_next(Operation.BLOCK_OUTBOUND, errno.ENOMEM),
     "import": lambda bench: bench.ike.refuses.add("import"),

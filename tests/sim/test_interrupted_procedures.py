@@ -16,7 +16,7 @@ _CAUSES = {
     "renumber": "0 oneway g2,g3 c1 ike +6000; 100 drain g1 +6000",
 }
 """Faults that make a procedure run."""
-_QUICK = {("restore", 7, "kill"), ("install", 4, "charon"), ("activate", 3, "crash"), ("remove", 3, "fail")}
+_QUICK = {("restore", 7, "kill"), ("install", 4, "charon"), ("activate", 3, "fail"), ("remove", 3, "crash")}
 _CASES = [
     pytest.param(name, step, fault, marks=() if (name, step, fault) in _QUICK else pytest.mark.long)
     for name in _CAUSES
