@@ -23,7 +23,7 @@ PROCEDURES: Mapping[str, Procedure] = MappingProxyType(
     {
         "install": Procedure(effects.InstallClient, 5),
         "activate": Procedure(effects.ActivateClient, 4),
-        "remove": Procedure(effects.RemoveClient, 7),
+        "remove": Procedure(effects.RemoveClient, 6),
         "restore": Procedure(effects.RestoreClient, 10),
         "renumber": Procedure(effects.MoveNumbers, 5),
     }

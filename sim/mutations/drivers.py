@@ -125,7 +125,7 @@ class Careless(Driver):
 
 
 class Greedy(Driver):
-    """Reports a client as removed, but leaves its SAs and routes in place."""
+    """Removes a client from the IKE daemon only. Its SAs and routes stay in the kernel."""
 
     class _Installer(ClientInstaller):
         async def cut_off(self, batch: Sequence[effects.RemoveClient]) -> tuple[Input, ...]:
@@ -134,9 +134,16 @@ class Greedy(Driver):
         async def _clear_away(
             self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
         ) -> Reasons:
-            return {}
+            reasons, _ = await self._backends.forget(states)
+            return reasons
+
+    class _Adapter(SimulatedIkeAdapter):
+        def _drop(self, known: DaemonSession) -> None:
+            assert self._host.ike_daemon is not None
+            self._host.ike_daemon.forget(known)
 
     installer_class = _Installer
+    ike_adapter_class = _Adapter
 
 
 class KeepsRoutes(Driver):
