@@ -89,6 +89,10 @@ class RecordsSurvive(Checker):
             living = [name for name, boot in safe.holders.items() if boots.get(name) == boot]
             for name in living:
                 is_kept = name in holders and holders[name].client == safe.client
+                if is_kept and not self.cluster.settings.replication.replicas:
+                    # Without replicas nothing is acknowledged. An owner that loses a client's SAs turns its
+                    # record into a ticket's, which starts a new sequence.
+                    is_kept = holders[name].role == "owner"
                 kept = _version(holders[name]) if is_kept else safe.version
                 # A gateway that began anew may have found the client under a lower epoch.
                 if kept[:2] == safe.version[:2] and kept < safe.version:
