@@ -55,6 +55,7 @@ deb: $(STAMP)
 lint: $(STAMP)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
+	$(BIN)/lint-imports
 	$(BIN)/mypy
 
 # Regenerates docs/reference from the code. A test fails while the pages are out of date.

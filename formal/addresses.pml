@@ -31,7 +31,7 @@
 #endif
 #define ASKED_MAX 8   /* after the last fault, by all gateways */
 
-/* The steps of gossipsa/addresses/states.py. */
+/* The steps of gossipsa/core/addresses/states.py. */
 mtype = { elsewhere, watched, asked, taking, held, leaving, yielded };
 
 typedef Gateway {

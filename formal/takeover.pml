@@ -9,7 +9,7 @@
  *   P3  No epoch has two owners.
  *
  * The numbers: 0 is the creator's own region; block b of the shared region is number b + 1 and belongs to lane
- * b mod LANES. What gossipsa/ipsec/lanes.py and gossipsa/replication do with 64 lanes of 2^20 numbers is done here
+ * b mod LANES. What gossipsa/ipsec/lanes.py and gossipsa/core/replication do with 64 lanes of 2^20 numbers is done here
  * with LANES lanes of one number, in two rounds.
  *
  * A kernel that may send a number sends it at once: whatever it could do later is worse for nobody. So a kernel that
@@ -36,7 +36,7 @@
 #endif
 #define NOBODY 3
 
-/* The states of gossipsa/takeover/states.py. A gateway rests in four of them: kept, queued, redirecting and ours. The
+/* The states of gossipsa/core/failover/states.py. A gateway rests in four of them: kept, queued, redirecting and ours. The
  * others it passes through, or around, since nothing that the promises speak of can happen there. A planned move is a
  * takeover from an owner that lives, and that happens here at any time: its consent changes no number (rule R9). */
 mtype = { kept, waiting, claiming, queued, installing, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };

@@ -12,15 +12,15 @@ from typing import Protocol
 
 import msgspec
 
+from gossipsa.backends.kernel.backend import KernelSa, NewSa
+from gossipsa.backends.kernel.covering_network import covering_network, destination_of
+from gossipsa.backends.kernel.direct_install import child_sas
+from gossipsa.backends.kernel.memory_sad import Opened
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
-from gossipsa.kernel.backend import KernelSa, NewSa
-from gossipsa.kernel.covering_network import covering_network, destination_of
-from gossipsa.kernel.direct_install import child_sas
-from gossipsa.kernel.memory_sad import Opened
 from gossipsa.status import ClientStatus
 from sim.ike_session import IkeSession
 from sim.kernel import SimulatedKernel

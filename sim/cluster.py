@@ -14,15 +14,15 @@ from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
 
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.settings import (
+from gossipsa.core.model.settings import (
     AddressSettings,
     GatewaySettings,
     ReplicationSettings,
     TakeoverSettings,
 )
+from gossipsa.core.swim.settings import LAN, SwimSettings
 from gossipsa.identifiers import BootId, Endpoint, IpAddress
 from gossipsa.status import ClientStatus, GatewayStatus
-from gossipsa.swim.settings import LAN, SwimSettings
 from gossipsa.wire.keyring import Keyring
 from sim.client import Client
 from sim.driver import Driver

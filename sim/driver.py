@@ -11,22 +11,22 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 
-from gossipsa.core import effects
-from gossipsa.core.effects import Effect, OutboundNumbers
-from gossipsa.core.inputs import Input
-from gossipsa.daemon.backends import Backends
-from gossipsa.daemon.client_checker import ClientChecker
-from gossipsa.daemon.client_installer import ClientInstaller
-from gossipsa.daemon.client_keeper import ClientKeeper
-from gossipsa.daemon.client_parts import traffic_pairs
+from gossipsa.backends.install.backends import Backends
+from gossipsa.backends.install.client_checker import ClientChecker
+from gossipsa.backends.install.client_installer import ClientInstaller
+from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.client_parts import traffic_pairs
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.packet_limits import lane_limit
+from gossipsa.backends.kernel.backend import Answer, SaId, SetNumbers, SetPacketLimit
+from gossipsa.core.model import effects
+from gossipsa.core.model.effects import Effect, OutboundNumbers
+from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.installer import CLIENT_EFFECTS, ClientEffect, procedures_by_effect
-from gossipsa.daemon.number_keeper import NumberKeeper
-from gossipsa.daemon.packet_limits import lane_limit
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_liveness_probe
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import Answer, SaId, SetNumbers, SetPacketLimit
 from gossipsa.wire.trust import decode_trust_list
 from sim.host import Host
 from sim.install.ike_adapter import SimulatedIkeAdapter

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from random import Random
 from types import MappingProxyType
 
-from gossipsa.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster
 from sim.faults import Faults

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Iterable
 from functools import partial
 
-from gossipsa.core import inputs
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.model import inputs
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.memory_sad import Operation
 from sim.cluster import Cluster
 from sim.host import Host
 from sim.install.step_faults import Interruption

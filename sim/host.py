@@ -11,11 +11,15 @@ from collections.abc import Callable
 from random import Random
 from typing import Protocol
 
-from gossipsa.core import inputs
-from gossipsa.core.effects import AddressEffect
-from gossipsa.daemon.packet_limits import creator_limit, needs_fence
-from gossipsa.doors.knock import decode_answer, decode_knock
-from gossipsa.doors.open_doors import Knocked
+from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.memory_sad import InboundDrop, Opened, Operation
+from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import AddressEffect
+from gossipsa.core.model.knock import decode_answer, decode_knock
+from gossipsa.core.model.ticket_datagrams import peek_datagram
+from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header
@@ -23,10 +27,6 @@ from gossipsa.ikev2.liveness import is_sign_of_life
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import peek_esp
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.kernel.backend import SaId
-from gossipsa.kernel.memory_sad import InboundDrop, Opened, Operation
-from gossipsa.tickets.datagrams import peek_datagram
-from gossipsa.tickets.resuming import HeardOfTicket
 from gossipsa.wire.trust import TrustList
 from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock

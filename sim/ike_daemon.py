@@ -9,15 +9,15 @@ from typing import Protocol
 
 import msgspec
 
+from gossipsa.backends.kernel.backend import NewSa
+from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.direct_install import child_sas
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 from gossipsa.ipsec.traffic_selector import Network
-from gossipsa.kernel.backend import NewSa
-from gossipsa.kernel.covering_network import covering_network
-from gossipsa.kernel.direct_install import child_sas
 from sim import negotiation
 from sim.habits import Habits
 from sim.ike_session import IkeSession

@@ -6,11 +6,11 @@ import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
+from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
+from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.memory_sad import MemorySad, _Sa
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
-from gossipsa.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
-from gossipsa.kernel.covering_network import covering_network
-from gossipsa.kernel.memory_sad import MemorySad, _Sa
 
 _REMEMBERED_MAX = 1 << 16
 

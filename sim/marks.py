@@ -26,9 +26,9 @@ from pathlib import Path
 from types import CodeType, FunctionType
 
 import gossipsa
-from gossipsa.takeover.case import Case
-from gossipsa.takeover.cases import Cases
-from gossipsa.takeover.states import TRANSITIONS, Event
+from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.states import TRANSITIONS, Event
 from sim.mutations.mutation import patched
 
 _ROOT = Path(gossipsa.__file__).parent

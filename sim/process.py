@@ -12,8 +12,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Protocol
 
-from gossipsa.core.effects import Effect
-from gossipsa.core.inputs import DatagramReceived, Input, TimerDue
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import DatagramReceived, Input, TimerDue
 from gossipsa.identifiers import BootId
 from gossipsa.status import ClientStatus, GatewayStatus
 from sim.host_clock import HostClock

@@ -9,8 +9,8 @@ from typing import IO, Any
 
 import msgspec
 
-from gossipsa.core.settings import ReplicationSettings
-from gossipsa.swim.settings import LAN
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.swim.settings import LAN
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Patience
 from sim.cluster import ClusterSettings

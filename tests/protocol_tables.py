@@ -14,9 +14,9 @@ from typing import Any, get_args
 import msgspec
 from msgspec import inspect
 
+from gossipsa.core.mesh.mesh_message import GatewayMetadata, MeshMessage
+from gossipsa.core.swim.messages import Message
 from gossipsa.identifiers import IpAddress, Secret
-from gossipsa.mesh.mesh_message import GatewayMetadata, MeshMessage
-from gossipsa.swim.messages import Message
 from gossipsa.wire.identity import Identity, IdentityRequest
 from gossipsa.wire.introduction import Introduction
 from gossipsa.wire.levels import kinds_in

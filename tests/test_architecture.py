@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from gossipsa.architecture import Architecture, require_supported
+from gossipsa.backends.kernel.architecture import Architecture, require_supported
 from gossipsa.errors import ConfigurationError
 
 

@@ -15,11 +15,11 @@ import msgspec
 import pytest
 import trio
 
+from gossipsa.backends.kernel.xfrm import offload_modules
 from gossipsa.cli.asking import ADMIN_SOCKET, admin_socket
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, EXIT_INTERRUPTED, EXIT_UNREAD, main
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.counts import Counts
-from gossipsa.kernel.xfrm import offload_modules
 from gossipsa.key_files import read_gateway_keys
 from gossipsa.status import ClientStatus, GatewayStatus, IdentityStatus, MemberStatus
 from gossipsa.wire.identity import decode_request

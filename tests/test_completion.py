@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -68,5 +69,4 @@ def test_script_is_printed(shell: str, command: str, capsys: pytest.CaptureFixtu
 
 def test_every_command_is_there() -> None:
     """A command whose module is missing would be found by who types it."""
-    root = Path(__file__).parents[1] / "gossipsa" / "cli"
-    assert all((root / f"{command.place.partition(':')[0]}.py").exists() for command in COMMANDS)
+    assert all(find_spec(f"gossipsa.cli.{command.place.partition(':')[0]}") for command in COMMANDS)

@@ -14,14 +14,14 @@ from examples.demo.mesh_authority import MeshAuthority
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from gossipsa.config import load_configuration
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
+from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.config_table import key_of_field, parse_endpoint, settings_fields
-from gossipsa.core.settings import ReplicationSettings, TakeoverSettings
+from gossipsa.core.model.settings import ReplicationSettings, TakeoverSettings
+from gossipsa.core.swim.settings import LAN, WAN
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
-from gossipsa.kernel.xfrm.kernel import XfrmSettings
-from gossipsa.strongswan.settings import CharonSettings
-from gossipsa.swim.settings import LAN, WAN
 
 EXAMPLE = Path(__file__).parent.parent / "examples" / "gossipsa.toml"
 SMALLEST = """

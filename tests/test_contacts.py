@@ -6,13 +6,13 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.core.inputs import MeshAddressFound
+from gossipsa.core.mesh.contacts import Contacts
+from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage
+from gossipsa.core.model.inputs import MeshAddressFound
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim.messages import Update
+from gossipsa.core.swim.refutation import OwnClaim
 from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
-from gossipsa.mesh.contacts import Contacts
-from gossipsa.mesh.mesh_message import Gossip, MeshMessage
-from gossipsa.swim import credentials as statements
-from gossipsa.swim.messages import Update
-from gossipsa.swim.refutation import OwnClaim
 from tests.hostile.rig import OWN, SECOND, Other, Rig, credentials_of
 
 A = GatewayName("a")

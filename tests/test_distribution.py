@@ -35,7 +35,7 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
     version = wheel.name.split("-")[1]
     top = {name.split("/")[0] for name in names}
     assert top == {"gossipsa", f"gossipsa-{version}.data", f"gossipsa-{version}.dist-info"}
-    assert {"gossipsa/py.typed", "gossipsa/page/assets/index.html"} <= set(names)
+    assert {"gossipsa/py.typed", "gossipsa/cli/web/assets/index.html"} <= set(names)
 
     shared = f"gossipsa-{version}.data/data/share/doc/gossipsa/"
     documents = {name.removeprefix(shared) for name in names if name.startswith(shared)}

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli import join, services
+from gossipsa.backends import services
+from gossipsa.cli import join
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
-from gossipsa.config import load_configuration
+from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import read_identity
 from gossipsa.seeds import SeedName
 from tests.diagnosis.local_charon import needs_charon, running_charon

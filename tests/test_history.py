@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.core.effects import Report
 from gossipsa.core.history import CLIENTS_MAX, EVENTS_MAX, History
+from gossipsa.core.model.effects import Report
 from gossipsa.identifiers import ClientId, GatewayName
 
 SECOND = 1_000_000_000

@@ -11,9 +11,9 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.config import load_configuration
-from gossipsa.core.inputs import AddressesFound
+from gossipsa.core.model.inputs import AddressesFound
 from gossipsa.daemon.address_watch import AddressWatch
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 
 PRIVATE, SECONDARY, PUBLIC, OTHER, V6 = "10.0.0.5", "10.0.0.6", "198.51.100.10", "203.0.113.7", "2001:db8::5"

@@ -9,11 +9,11 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from gossipsa.core.effects import Effect, SendDatagram, SendFrame
-from gossipsa.core.inputs import DatagramReceived, FrameReceived
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.mesh.introductions import Answered, CallKind, Introductions
+from gossipsa.core.model.effects import Effect, SendDatagram, SendFrame
+from gossipsa.core.model.inputs import DatagramReceived, FrameReceived
+from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import Endpoint, GatewayName
-from gossipsa.mesh.introductions import Answered, CallKind, Introductions
 from gossipsa.wire.authority import first_trust_list, revoke
 from gossipsa.wire.introduction import (
     ANSWER,

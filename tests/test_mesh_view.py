@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.mesh.mesh_message import METADATA_DECODER
-from gossipsa.swim import credentials as statements
-from gossipsa.swim.messages import StateReply, Update
+from gossipsa.core.mesh.mesh_message import METADATA_DECODER
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim.messages import StateReply, Update
 from gossipsa.wire.codec import encode
 from tests.hostile.rig import OTHERS, SECOND, Other, Rig, credentials_of
 

@@ -14,9 +14,9 @@ import pytest
 from msgspec import Meta
 
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon.health.conditions import Condition, Severity
 from gossipsa.daemon.metric_texts import TEXTS
 from gossipsa.daemon.metrics import PREFIX, metric_families
-from gossipsa.health.conditions import Condition, Severity
 from gossipsa.status import GatewayStatus, IdentityStatus
 
 MONITORING = Path(__file__).parents[1] / "examples" / "monitoring"

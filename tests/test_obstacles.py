@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.replication.obstacles import REASON_CHARACTERS_MAX, Obstacle
+from gossipsa.core.model.obstacles import REASON_CHARACTERS_MAX, Obstacle
 
 
 @pytest.mark.parametrize("obstacle", Obstacle)

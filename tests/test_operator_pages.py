@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.replication.obstacles import Obstacle
+from gossipsa.core.model.obstacles import Obstacle
 from tests.manual.hosts import Hosts
 
 DOCS = Path(__file__).parents[1] / "docs"

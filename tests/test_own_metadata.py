@@ -1,8 +1,8 @@
 """What a gateway tells the whole mesh of itself."""
 
-from gossipsa.core.settings import GatewaySettings
-from gossipsa.mesh.own_metadata import OwnMetadata
-from gossipsa.swim.settings import LAN
+from gossipsa.core.mesh.own_metadata import OwnMetadata
+from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.swim.settings import LAN
 from tests.client_states import GATEWAY
 
 

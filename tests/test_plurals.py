@@ -16,11 +16,11 @@ NOUN = re.compile(
 NEVER_ONE = {
     # Limits, and counts for which the surrounding code handles 1.
     ("client/report.py", "count"),
-    ("demo/picture.py", "scale"),
-    ("demo/playground.py", "self._gateways"),
-    ("demo/run.py", "len(gateways)"),
-    ("demo/run.py", "len(states)"),
-    ("strongswan/client_table.py", "self._limits.clients_max"),
+    ("cli/demo/picture.py", "scale"),
+    ("cli/demo/playground.py", "self._gateways"),
+    ("cli/demo/run.py", "len(gateways)"),
+    ("cli/demo/run.py", "len(states)"),
+    ("backends/strongswan/client_table.py", "self._limits.clients_max"),
 }
 
 

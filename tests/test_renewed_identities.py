@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.mesh.renewed_identities import RememberIdentities, RenewedIdentities
+from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayName
-from gossipsa.mesh.renewed_identities import RememberIdentities, RenewedIdentities
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import Identity

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.config import load_configuration
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 
 TEXT = '# Gateway Zürich\nkernel = "memory"\nike = "none"\n\n[gateway]\nlisten = "192.0.2.1:7946"\n'

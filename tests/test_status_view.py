@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.cli.status_view import render_status
-from gossipsa.replication.obstacles import Obstacle
+from gossipsa.core.model.obstacles import Obstacle
 from tests.test_cli import STATUS
 
 NASTY = "sales [bold red]\x1b[2J\u202e"

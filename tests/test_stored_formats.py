@@ -14,15 +14,7 @@ import pytest
 
 from gossipsa.cli.authority_key_file import is_sealed, read_authority_key, write_authority_key
 from gossipsa.cli.issued_identities import issued_under
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
-from gossipsa.key_files import (
-    read_gateway_keys,
-    read_identities,
-    read_identity,
-    read_trust_list,
-    write_gateway_key,
-)
-from gossipsa.state_files import (
+from gossipsa.daemon.state_files import (
     FORMAT_FILE,
     is_drained,
     newest_identity,
@@ -34,6 +26,14 @@ from gossipsa.state_files import (
     write_drained,
     write_members,
     write_trust_list,
+)
+from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.key_files import (
+    read_gateway_keys,
+    read_identities,
+    read_identity,
+    read_trust_list,
+    write_gateway_key,
 )
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import decode_token

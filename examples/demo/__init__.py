@@ -1,4 +1,4 @@
-"""`python -m examples.demo`: the failover demo, run from a checkout. Its code is in `gossipsa.demo`."""
+"""`python -m examples.demo`: the failover demo, run from a checkout. Its code is in `gossipsa.cli.demo`."""
 
 from examples.moved import keep_old_paths
 

@@ -11,8 +11,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from gossipsa.demo.arguments import add_failover_arguments, add_mesh_arguments, demo_options
-from gossipsa.demo.run import run_until_interrupted
+from gossipsa.cli.demo.arguments import add_failover_arguments, add_mesh_arguments, demo_options
+from gossipsa.cli.demo.run import run_until_interrupted
 from gossipsa.errors import GossipsaError
 
 _EXIT_NOT_RUN = 2

@@ -7,9 +7,9 @@ import sys
 from collections.abc import Callable, Sequence
 
 from examples.playground.simulated import SimulatedPlayground
-from gossipsa.demo.arguments import add_mesh_arguments, add_port, check_playground
-from gossipsa.demo.playground import DaemonPlayground
-from gossipsa.demo.playground_page import Mesh, serve_playground
+from gossipsa.cli.demo.arguments import add_mesh_arguments, add_port, check_playground
+from gossipsa.cli.demo.playground import DaemonPlayground
+from gossipsa.cli.demo.playground_page import Mesh, serve_playground
 from gossipsa.errors import GossipsaError
 
 _EXIT_INTERRUPTED = 130

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.config import Configuration
-from gossipsa.strongswan.configuration_file import is_enabled, strongswan_setting
+from gossipsa.backends.strongswan.configuration_file import is_enabled, strongswan_setting
+from gossipsa.daemon.config import Configuration
 
 ROAM_EVENTS = "charon.plugins.kernel-netlink.roam_events"
 

@@ -8,9 +8,9 @@ import time
 
 import trio
 
-from gossipsa.address_means.host import HostAddresses
-from gossipsa.address_means.means import open_means
-from gossipsa.config import Configuration
+from gossipsa.backends.addresses.host import HostAddresses
+from gossipsa.backends.addresses.means import open_means
+from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, IKE_SPI_BYTES, BootId, Epoch, IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER

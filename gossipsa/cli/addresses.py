@@ -8,11 +8,11 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.addresses.status import AddressStatus
 from gossipsa.cli.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli.text_table import print_table
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
+from gossipsa.status import AddressStatus
 
 _ACTIONS = ("list", "rehearse", "move", "pin", "unpin", "boot")
 _POLL_S = 0.2
@@ -57,7 +57,7 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
 def _addresses(options: argparse.Namespace) -> None:
     if options.action == "boot":
         from gossipsa.cli.address_boot import take_free_addresses  # noqa: PLC0415
-        from gossipsa.config import load_configuration  # noqa: PLC0415
+        from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
 
         take_free_addresses(load_configuration(options.config))
         return

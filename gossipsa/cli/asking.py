@@ -114,7 +114,7 @@ def admin_socket(config: Path) -> Path:
     if not any("admin" in line for line in lines):
         return ADMIN_SOCKET
     # An unusual TOML form, such as an inline table, needs the full parser.
-    from gossipsa.config import admin_socket_of  # noqa: PLC0415
+    from gossipsa.daemon.config import admin_socket_of  # noqa: PLC0415
 
     try:
         return admin_socket_of(config)

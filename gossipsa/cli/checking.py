@@ -11,11 +11,11 @@ from itertools import zip_longest
 
 import msgspec
 
-from gossipsa.architecture import require_supported
+from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.cli.address_advice import address_complaints, describe_addresses
 from gossipsa.cli.asking import add_config, add_json, print_json
-from gossipsa.config import Configuration, load_configuration
-from gossipsa.mesh.trust_keeper import WARN_DAYS
+from gossipsa.core.mesh.trust_keeper import WARN_DAYS
+from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.plain_text import plain, plural
 from gossipsa.wire.keyring import Keyring
 
@@ -122,7 +122,7 @@ def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]
 
 def _kernel_complaints() -> Iterator[str]:
     """Warnings about kernel modules that harm IPsec, with or without gossipsa."""
-    from gossipsa.kernel.xfrm.offload_modules import has_segmentation  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation  # noqa: PLC0415
 
     for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload")):
         if has_segmentation(family):

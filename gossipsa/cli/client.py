@@ -59,7 +59,7 @@ def _client(options: argparse.Namespace) -> None:
         return
     import logging  # noqa: PLC0415
 
-    from gossipsa.architecture import require_supported  # noqa: PLC0415
+    from gossipsa.backends.kernel.architecture import require_supported  # noqa: PLC0415
     from gossipsa.client.helper import run_client  # noqa: PLC0415
 
     require_supported()

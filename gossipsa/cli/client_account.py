@@ -8,8 +8,8 @@ import msgspec
 
 from gossipsa.cli.found_client import FoundClient
 from gossipsa.cli.times import duration, local_time, now_s
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.plain_text import form_for, plural
-from gossipsa.replication.obstacles import Obstacle
 
 _TAKEOVERS = {
     "waiting": "is waiting for its turn to take over the client",

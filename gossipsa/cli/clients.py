@@ -12,8 +12,8 @@ import msgspec
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.status import is_like
 from gossipsa.cli.text_table import print_table
+from gossipsa.core.model.obstacles import summarise
 from gossipsa.plain_text import plain
-from gossipsa.replication.obstacles import summarise
 from gossipsa.status import ClientStatus
 
 _OWNER = "owner"

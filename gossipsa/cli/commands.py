@@ -28,7 +28,7 @@ EXIT_UNREAD = 141
 
 _GROUPS = {
     "Get started": (
-        ("demo", "demo:add_demo", "Show a failover on this machine, without root or strongSwan."),
+        ("demo", "demo.command:add_demo", "Show a failover on this machine, without root or strongSwan."),
         (
             "authority",
             "authority_commands:add_authority_commands",

@@ -10,29 +10,22 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import heading
-from gossipsa.config import load_configuration
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError
-from gossipsa.diagnosis.examination import (
-    OF_GATEWAY,
-    Check,
-    Examination,
-    NotChecked,
-    not_checked,
-    problem,
-)
-from gossipsa.diagnosis.examine import examine
-from gossipsa.diagnosis.firewall_rules import list_firewall
-from gossipsa.diagnosis.mesh_diagnosis import Diagnosis as Diagnosis  # noqa: PLC0414
-from gossipsa.diagnosis.mesh_diagnosis import (
+from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.doctor.examine import examine
+from gossipsa.daemon.doctor.firewall_rules import list_firewall
+from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis as Diagnosis  # noqa: PLC0414
+from gossipsa.daemon.doctor.mesh_diagnosis import (
     MeshReports,
     affects_health,
     diagnose_alone,
     diagnose_mesh,
     gap_reasons,
 )
+from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.errors import ConfigurationError, GossipsaError
-from gossipsa.health.summary import assess
-from gossipsa.health.terminal_view import render_health
+from gossipsa.examination import OF_GATEWAY, Check, Examination, NotChecked, not_checked, problem
 from gossipsa.plain_text import plain
 from gossipsa.status import GatewayStatus, Happening
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.asking import add_config, ask, ask_summary
+from gossipsa.core.model.obstacles import summarise
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
-from gossipsa.replication.obstacles import summarise
 from gossipsa.status import GatewayStatus
 
 POLL_S = 0.5

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from gossipsa.cli.advice import advise
-from gossipsa.config import private_key_file_of
+from gossipsa.daemon.config import private_key_file_of
 from gossipsa.key_files import read_gateway_keys, write_gateway_key
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import os
 
-from gossipsa.architecture import require_supported
+from gossipsa.backends.ha_guard.attachment import attach, detach
+from gossipsa.backends.ha_guard.protection import inspect_protection
+from gossipsa.backends.ha_guard.sockets import make_exclusive
+from gossipsa.backends.kernel.architecture import require_supported
+from gossipsa.backends.strongswan.settings import HA_PORT
 from gossipsa.cli.asking import add_config
 from gossipsa.errors import GossipsaError
-from gossipsa.ha_guard.attachment import attach, detach
-from gossipsa.ha_guard.protection import inspect_protection
-from gossipsa.ha_guard.sockets import make_exclusive
-from gossipsa.strongswan.settings import HA_PORT
 
 # The guard delays the boot, so each action imports what it needs.
 # ruff: noqa: PLC0415
@@ -42,7 +42,7 @@ def add_ha_guard(parser: argparse.ArgumentParser) -> None:
 
 
 def _status(options: argparse.Namespace) -> None:
-    from gossipsa.config import load_configuration
+    from gossipsa.daemon.config import load_configuration
 
     charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
     protection = inspect_protection(charon.ha_local, charon.ha_remote) if charon else inspect_protection()
@@ -52,8 +52,8 @@ def _status(options: argparse.Namespace) -> None:
 
 
 def _attach(options: argparse.Namespace) -> None:
+    from gossipsa.backends.ha_guard.charon_users import trusted_uids
     from gossipsa.cli.advice import advise
-    from gossipsa.ha_guard.charon_users import trusted_uids
 
     require_supported()
     uids = sorted(trusted_uids(options.user))
@@ -80,7 +80,7 @@ def _hold(_: argparse.Namespace) -> None:
 
 
 def _disable(_: argparse.Namespace) -> None:
-    from gossipsa.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
+    from gossipsa.backends.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
 
     if file := disable_charon_settings():
         print(
@@ -93,7 +93,7 @@ def _disable(_: argparse.Namespace) -> None:
 
 
 def _restore(_: argparse.Namespace) -> None:
-    from gossipsa.ha_guard.removal import restore_charon_settings
+    from gossipsa.backends.ha_guard.removal import restore_charon_settings
 
     if file := restore_charon_settings():
         print(f"{file} was restored. charon reads it when it is next restarted")

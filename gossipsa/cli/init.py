@@ -13,24 +13,24 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from gossipsa.address_means.settings import KINDS
+from gossipsa.backends.addresses.settings import KINDS
+from gossipsa.backends.strongswan.configuration_file import find_file
 from gossipsa.cli.advice import advise
 from gossipsa.cli.asking import CONFIG_FILE, add_config
+from gossipsa.cli.host_setup.charon_plan import own_file
+from gossipsa.cli.host_setup.options import SetupOptions
+from gossipsa.cli.host_setup.plan import FilePlan, Plan, can_write, read_if_present
+from gossipsa.cli.host_setup.planner import make_plan
+from gossipsa.cli.host_setup.pool_plan import parse_pool
+from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.cli.plan_view import advise_file, advise_steps, advise_survey, advise_warnings, dry_run_text
-from gossipsa.config import MESH_PORT, Configuration, load_configuration
 from gossipsa.config_table import parse_endpoint
-from gossipsa.diagnosis.charon_facts import CharonFacts
-from gossipsa.diagnosis.interfaces import InterfaceAddress
+from gossipsa.daemon.config import MESH_PORT, Configuration, load_configuration
+from gossipsa.daemon.doctor.charon_facts import CharonFacts
+from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.errors import ConfigurationError
-from gossipsa.host_setup.charon_plan import own_file
-from gossipsa.host_setup.options import SetupOptions
-from gossipsa.host_setup.plan import FilePlan, Plan, can_write, read_if_present
-from gossipsa.host_setup.planner import make_plan
-from gossipsa.host_setup.pool_plan import parse_pool
-from gossipsa.host_setup.survey import survey_host
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_text, take_text, write_gateway_key
-from gossipsa.strongswan.configuration_file import find_file
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import GatewayRequest, decode_gateway_request
 from gossipsa.wire.gateway_keys import SEED_BYTES

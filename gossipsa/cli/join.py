@@ -8,10 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
-from gossipsa.cli.advice import advise, date
-from gossipsa.cli.asking import add_config, ask_summary
-from gossipsa.cli.plan_view import advise_steps, advise_warnings
-from gossipsa.cli.services import (
+from gossipsa.backends.services import (
     ADDRESSES_UNIT,
     CHARON_UNITS,
     GOSSIPSA_UNITS,
@@ -21,16 +18,19 @@ from gossipsa.cli.services import (
     start_gossipsa,
     unit_that_runs,
 )
-from gossipsa.config import Configuration, load_configuration
+from gossipsa.cli.advice import advise, date
+from gossipsa.cli.asking import add_config, ask_summary
+from gossipsa.cli.host_setup.options import SetupOptions
+from gossipsa.cli.host_setup.plan import FilePlan, read_if_present
+from gossipsa.cli.host_setup.planner import preparations
+from gossipsa.cli.host_setup.restart import restart_cost, why_restart
+from gossipsa.cli.host_setup.survey import Survey, survey_host
+from gossipsa.cli.host_setup.toml_edit import set_key
+from gossipsa.cli.host_setup.vrrp_plan import retirement
+from gossipsa.cli.plan_view import advise_steps, advise_warnings
 from gossipsa.daemon.admin_client import DaemonUnreachableError
+from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.errors import CallerError, ConfigurationError, GossipsaError
-from gossipsa.host_setup.options import SetupOptions
-from gossipsa.host_setup.plan import FilePlan, read_if_present
-from gossipsa.host_setup.planner import preparations
-from gossipsa.host_setup.restart import restart_cost, why_restart
-from gossipsa.host_setup.survey import Survey, survey_host
-from gossipsa.host_setup.toml_edit import set_key
-from gossipsa.host_setup.vrrp_plan import retirement
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import (
     identity_text,

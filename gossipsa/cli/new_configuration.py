@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from gossipsa.diagnosis.charon_facts import VICI_PATHS, CharonFacts
-from gossipsa.diagnosis.interfaces import InterfaceAddress
-from gossipsa.host_setup.charon_plan import SEGMENT_COUNT, WITHOUT_MONITOR, basic_settings, settings_text
+from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, CharonSettings
+from gossipsa.cli.host_setup.charon_plan import SEGMENT_COUNT, WITHOUT_MONITOR, basic_settings, settings_text
+from gossipsa.daemon.doctor.charon_facts import VICI_PATHS, CharonFacts
+from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.identifiers import Endpoint
-from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, CharonSettings
 
 SEEDS_LINE = "seeds = []"
 _HA = "charon.plugins.ha"

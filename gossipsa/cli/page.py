@@ -37,8 +37,8 @@ def _endpoint(text: str) -> Endpoint:
 
 
 def _page(options: argparse.Namespace) -> None:
-    from gossipsa.page.server import PageServer  # noqa: PLC0415
-    from gossipsa.page.watch import MeshWatch  # noqa: PLC0415
+    from gossipsa.cli.web.server import PageServer  # noqa: PLC0415
+    from gossipsa.cli.web.watch import MeshWatch  # noqa: PLC0415
 
     listen: Endpoint = options.listen
     # Report a missing configuration file now, rather than later in the browser.

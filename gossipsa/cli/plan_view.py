@@ -5,10 +5,10 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator, Sequence
 
+from gossipsa.backends.strongswan.pool_listing import Pool
 from gossipsa.cli.advice import advise
-from gossipsa.host_setup.plan import FilePlan
-from gossipsa.host_setup.survey import Survey
-from gossipsa.strongswan.pool_listing import Pool
+from gossipsa.cli.host_setup.plan import FilePlan
+from gossipsa.cli.host_setup.survey import Survey
 
 
 def advise_survey(survey: Survey) -> None:

@@ -8,8 +8,8 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import print_table, warning
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.plain_text import plain, plural
-from gossipsa.replication.obstacles import Obstacle
 from gossipsa.status import Rehearsal
 
 _NO_COPY = "no-copy"

@@ -29,7 +29,7 @@ def _run(options: argparse.Namespace) -> None:
     # Imported objects live for ever, so collect only the youngest generation while importing.
     thresholds = gc.get_threshold()
     gc.set_threshold(10_000, 1_000_000)
-    from gossipsa.config import load_configuration  # noqa: PLC0415
+    from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
     from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
 
     configuration = load_configuration(options.config)

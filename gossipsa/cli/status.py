@@ -8,7 +8,7 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.status_view import CLIENTS_SHOWN, render_status
-from gossipsa.health.summary import Health, assess
+from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.status import GatewayStatus
 
 

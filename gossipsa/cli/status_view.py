@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from gossipsa.cli.advice import date
 from gossipsa.cli.text_table import heading, table
+from gossipsa.core.swim.outputs import Way
+from gossipsa.daemon.health.summary import Health, assess
+from gossipsa.daemon.health.terminal_view import render_health
 from gossipsa.daemon.version import actual_release
-from gossipsa.health.summary import Health, assess
-from gossipsa.health.terminal_view import render_health
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientStatus, GatewayStatus, MemberStatus
-from gossipsa.swim.outputs import Way
 from gossipsa.wire.levels import LEVEL
 
 CLIENTS_SHOWN = 50

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator
 
 import msgspec
 
-from gossipsa.doors.knock import Knock
+from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, ike_sas_in
+from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
+from gossipsa.core.model.knock import Knock
 from gossipsa.identifiers import Endpoint
-from gossipsa.strongswan.sa_listing import ESTABLISHED, ike_sas_in
-from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from functools import lru_cache
 
 from gossipsa.client.connection import Connection
 from gossipsa.client.outgoing import RETRY_NS, Outgoing
-from gossipsa.doors.knock import decode_answer, encode_knock
+from gossipsa.core.model.knock import decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 

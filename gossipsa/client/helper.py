@@ -13,6 +13,12 @@ from ipaddress import ip_address
 import msgspec
 import trio
 
+from gossipsa.backends.batches import batches
+from gossipsa.backends.kernel.backend import IkeDatagram
+from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
+from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
+from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
 from gossipsa.client.door_keeper import may_be_gateway
 from gossipsa.client.keeper import Keeper
@@ -28,7 +34,6 @@ from gossipsa.client.privileges import keep_capabilities
 from gossipsa.client.report import LOOK_INTERVAL_S, ClientReport, ConnectionReport, sentences
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.client.waking_clock import WakingTimer, waking_ns
-from gossipsa.daemon.batches import batches
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.hardening import harden_process
 from gossipsa.daemon.send_failures import SendFailures
@@ -36,12 +41,7 @@ from gossipsa.daemon.supervisor import notify_supervisor
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER
-from gossipsa.kernel.backend import IkeDatagram
-from gossipsa.kernel.xfrm.counters import XfrmCounters
-from gossipsa.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.key_files import replace_file
-from gossipsa.strongswan.errors import CharonRefusedError
-from gossipsa.strongswan.vici import ViciCommands, ViciConnection, message_of
 
 _CALM_S = 0.5
 """What changes together is looked at once."""

@@ -17,13 +17,15 @@ from typing import NoReturn
 
 import trio
 
-from gossipsa.client.privileges import CAP_NET_ADMIN, keep_capabilities
-from gossipsa.daemon.hardening import harden_process
-from gossipsa.errors import KernelError
-from gossipsa.identifiers import IpAddress, Secret
-from gossipsa.kernel.xfrm.netlink import HEADER, NETLINK_XFRM, NLM_F_REQUEST, Refusal, split_attributes
-from gossipsa.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm.netlink import (
+    HEADER,
+    NETLINK_XFRM,
+    NLM_F_REQUEST,
+    Refusal,
+    split_attributes,
+)
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.uapi import (
     ALGORITHM_NAME_BYTES,
     IPPROTO_ESP,
     Attribute,
@@ -32,7 +34,11 @@ from gossipsa.kernel.xfrm.uapi import (
     UserSaInfoField,
     pack_address,
 )
-from gossipsa.tickets.datagrams import channel_key
+from gossipsa.client.privileges import CAP_NET_ADMIN, keep_capabilities
+from gossipsa.core.model.ticket_datagrams import channel_key
+from gossipsa.daemon.hardening import harden_process
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress, Secret
 
 HIDDEN = "tickets are unavailable: the kernel hides SA keys even from root (lockdown in confidentiality mode)"
 

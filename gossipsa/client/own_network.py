@@ -15,12 +15,12 @@ from pathlib import Path
 import msgspec
 import trio
 
+from gossipsa.backends.kernel.host_addresses import HostAddress, read_host_addresses
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
+from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.client.connection import Connection
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.kernel.host_addresses import HostAddress, read_host_addresses
-from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.kernel.xfrm.request_socket import NetlinkSocket
 
 _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""

@@ -18,9 +18,7 @@ import msgspec
 from gossipsa.client.connection import Connection
 from gossipsa.client.door_keeper import may_be_gateway
 from gossipsa.client.outgoing import RETRY_NS, Outgoing
-from gossipsa.identifiers import Endpoint, IpAddress, Secret
-from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.tickets.datagrams import (
+from gossipsa.core.model.ticket_datagrams import (
     NONCE_BYTES,
     BringTicket,
     Fetch,
@@ -37,6 +35,8 @@ from gossipsa.tickets.datagrams import (
     seal,
     sign_resume,
 )
+from gossipsa.identifiers import Endpoint, IpAddress, Secret
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire.signing import SigningKey
 
 _S = 1_000_000_000

@@ -11,22 +11,22 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
-from gossipsa.core import inputs
+from gossipsa.core.failover.states import State
 from gossipsa.core.input_router import InputRouter
 from gossipsa.core.message_router import route_message
-from gossipsa.core.outbox import Outbox, StateMessage
+from gossipsa.core.model import inputs
+from gossipsa.core.model.outbox import Outbox, StateMessage
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.part_table import schedule_parts
 from gossipsa.core.parts import Parts
-from gossipsa.core.peers import Peers
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.scheduler import ChangedMember, Membership, Step
-from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.owned_record import OwnedRecord
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
-from gossipsa.takeover.states import State
-from gossipsa.tickets.given_keys import GivenKeys
 from gossipsa.wire.keyring import Keyring
 
 

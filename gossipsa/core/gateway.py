@@ -11,37 +11,37 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
 
-from gossipsa.core import inputs
 from gossipsa.core.clients import Clients
-from gossipsa.core.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.emptying import Emptying
+from gossipsa.core.first_contact import FirstContact, is_unsealed
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.mesh.contacts import Contacts
+from gossipsa.core.mesh.introductions import Introductions
+from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage, OfferTrust, PassTrust
+from gossipsa.core.mesh.mesh_port import MeshPort
+from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.mesh.own_metadata import OwnMetadata
+from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
+from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
+from gossipsa.core.mesh.trust_keeper import TrustKeeper
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.partners import Partners
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.placement import Placement
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.scheduler import Entry, Scheduler, Step
-from gossipsa.core.settings import GatewaySettings
 from gossipsa.core.steady_time import SteadyTime
+from gossipsa.core.swim.member import MemberView
+from gossipsa.core.swim.swim import Swim
+from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
-from gossipsa.mesh.contacts import Contacts
-from gossipsa.mesh.first_contact import FirstContact, is_unsealed
-from gossipsa.mesh.introductions import Introductions
-from gossipsa.mesh.mesh_message import Gossip, MeshMessage, OfferTrust, PassTrust
-from gossipsa.mesh.mesh_port import MeshPort
-from gossipsa.mesh.mesh_view import MeshView
-from gossipsa.mesh.own_metadata import OwnMetadata
-from gossipsa.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
-from gossipsa.mesh.trust_keeper import TrustKeeper
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.placement import Placement
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
 from gossipsa.status import ClientStatus, GatewayStatus
-from gossipsa.swim.member import MemberView
-from gossipsa.swim.swim import Swim
-from gossipsa.tickets.given_keys import GivenKeys
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.sessions import Channel, Sessions
 

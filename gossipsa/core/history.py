@@ -11,7 +11,7 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import Happening
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from gossipsa.core import inputs
+from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.planned_moves import MoveClient
+from gossipsa.core.model import inputs
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.parts import Parts
-from gossipsa.doors.open_doors import Knocked
+from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.moves.planned_moves import MoveClient
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.tickets.resuming import HeardOfTicket
 
 
 class InputRouter:

@@ -7,21 +7,24 @@ from collections.abc import Iterator, Mapping
 
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
-from gossipsa.core.effects import Report
 from gossipsa.core.emptying import Emptying
 from gossipsa.core.history import History
+from gossipsa.core.mesh.mesh_port import MeshPort
+from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.mesh.questions import AskGateway
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.record import ClientRecord, Version
+from gossipsa.core.outages import Takeovers, find_unserved
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.succession_plan import SuccessionPlan
-from gossipsa.diagnosis.outages import Takeovers, find_unserved
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.ikev2.identity_text import identity_text
-from gossipsa.mesh.mesh_port import MeshPort
-from gossipsa.mesh.mesh_view import MeshView
-from gossipsa.mesh.questions import AskGateway
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.replication.packed_record import PackedRecord
-from gossipsa.replication.record import ClientRecord, Version
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
 from gossipsa.status import (
     ClientExplanation,
     ClientStatus,
@@ -33,9 +36,6 @@ from gossipsa.status import (
     TakeoverAccount,
     Unserved,
 )
-from gossipsa.swim.messages import MemberState
-from gossipsa.swim.outputs import Way
-from gossipsa.swim.swim import Swim
 from gossipsa.wire.keyring import Keyring
 
 _OWNER_ROLE, _REPLICA_ROLE = "owner", "replica"

@@ -15,17 +15,17 @@ The rules are looked at when a run of the core ends, for every client of which s
 
 from __future__ import annotations
 
+from gossipsa.core.failover.adoption import Adoption
+from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.failover.calls_back import CallsBack
+from gossipsa.core.failover.case import OthersClaims
+from gossipsa.core.failover.connections import Connections
+from gossipsa.core.failover.installing import message_ids_for
+from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.identifiers import ClientId, Holder
-from gossipsa.moves.calls_back import CallsBack
-from gossipsa.replication.record import ClientRecord
-from gossipsa.restart.adoption import Adoption
-from gossipsa.takeover.announcer import Announcer
-from gossipsa.takeover.case import OthersClaims
-from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.installing import message_ids_for
-from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
-from gossipsa.takeover.part import Part, Shared
-from gossipsa.tickets.newcomers import Newcomers
 
 
 class JointRules(Part):

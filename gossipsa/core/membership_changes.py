@@ -6,17 +6,17 @@ All that Swim has to say passes here: its packets go out, its news go to whom th
 from __future__ import annotations
 
 from gossipsa.core.clients import Clients
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.mesh.mesh_message import Gossip
+from gossipsa.core.mesh.mesh_port import MeshPort
+from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.mesh.trust_keeper import TrustKeeper
+from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.partners import Partners
+from gossipsa.core.swim import outputs as swim_events
+from gossipsa.core.swim.outputs import Outputs
+from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayName, Holder
-from gossipsa.mesh.mesh_message import Gossip
-from gossipsa.mesh.mesh_port import MeshPort
-from gossipsa.mesh.mesh_view import MeshView
-from gossipsa.mesh.trust_keeper import TrustKeeper
 from gossipsa.plain_text import plural
-from gossipsa.swim import outputs as swim_events
-from gossipsa.swim.outputs import Outputs
-from gossipsa.swim.swim import Swim
 from gossipsa.wire.sessions import Channel
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from gossipsa.addresses import messages as addresses
-from gossipsa.core.outbox import StateMessage
+from gossipsa.core.failover.adoption import clients_named_in
+from gossipsa.core.model import address_messages as addresses
+from gossipsa.core.model import failover_messages as takeover
+from gossipsa.core.model import replication_messages as replication
+from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.parts import Parts
 from gossipsa.identifiers import Holder
-from gossipsa.replication import messages as replication
-from gossipsa.restart.adoption import clients_named_in
-from gossipsa.takeover import messages as takeover
-from gossipsa.tickets import messages as tickets
 
 
 def route_message(

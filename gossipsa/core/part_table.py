@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from gossipsa.core.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
+from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
 from gossipsa.core.parts import Parts
 from gossipsa.core.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
 from gossipsa.identifiers import ClientId, Holder

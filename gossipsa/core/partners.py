@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.mesh.contacts import Contacts
+from gossipsa.core.mesh.mesh_port import MeshPort
+from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.shards import NOWHERE
+from gossipsa.core.replication.placement import Placement
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayName
-from gossipsa.mesh.contacts import Contacts
-from gossipsa.mesh.mesh_port import MeshPort
-from gossipsa.mesh.mesh_view import MeshView
 from gossipsa.plain_text import plural
-from gossipsa.replication.placement import Placement
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.shards import NOWHERE
-from gossipsa.replication.store import RecordStore
-from gossipsa.swim.swim import Swim
 
 _ASKED_SOON = 8
 _INTERVAL_NS = 100_000_000

@@ -8,52 +8,52 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from random import Random
 
-from gossipsa.addresses.service_addresses import ServiceAddresses
-from gossipsa.calls.told_addresses import ToldAddresses
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
+from gossipsa.core.failover.address_book import AddressBook
+from gossipsa.core.failover.adoption import Adoption
+from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.failover.called_owners import CalledOwners
+from gossipsa.core.failover.calls_back import CallsBack
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.conflict import Conflicts
+from gossipsa.core.failover.connections import Connections
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.dead_gateways import LeftGateways
+from gossipsa.core.failover.eligibility_reports import Movability
+from gossipsa.core.failover.fitness import Fitness
+from gossipsa.core.failover.handovers import Handovers
+from gossipsa.core.failover.installing import Removals
+from gossipsa.core.failover.kept_addresses import KeptAddresses
+from gossipsa.core.failover.kept_records import KeptRecords
+from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.notices import Notices
+from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.core.failover.open_doors import OpenDoors
+from gossipsa.core.failover.own_clients import OwnClients
+from gossipsa.core.failover.part import Shared
+from gossipsa.core.failover.planned_moves import PlannedMoves
+from gossipsa.core.failover.protection import Protection
+from gossipsa.core.failover.returns import Returns
+from gossipsa.core.failover.stray_clients import StrayClients
+from gossipsa.core.failover.told_addresses import ToldAddresses
+from gossipsa.core.failover.unused_routes import UnusedRoutes
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.joint_rules import JointRules
-from gossipsa.core.outbox import Outbox
-from gossipsa.core.peers import Peers
-from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.replication.audit import Audited, Auditor
+from gossipsa.core.replication.audits import Audits
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.tickets.awaited_keys import AwaitedKeys
+from gossipsa.core.tickets.given_keys import GivenKeys
+from gossipsa.core.tickets.newcomers import Newcomers
+from gossipsa.core.tickets.standing_by import StandingBy
+from gossipsa.core.tickets.tickets import Tickets
 from gossipsa.core.timers import Backlog
-from gossipsa.doors.open_doors import OpenDoors
 from gossipsa.identifiers import ClientId, Holder, IpAddress
-from gossipsa.leases.address_book import AddressBook
-from gossipsa.leases.kept_addresses import KeptAddresses
-from gossipsa.message_ids.used import UsedMessageIds
-from gossipsa.message_ids.windows import IkeWindows
-from gossipsa.movability.fitness import Fitness
-from gossipsa.movability.news import Movability
-from gossipsa.movability.protection import Protection
-from gossipsa.moves.called_owners import CalledOwners
-from gossipsa.moves.calls_back import CallsBack
-from gossipsa.moves.handovers import Handovers
-from gossipsa.moves.planned_moves import PlannedMoves
-from gossipsa.moves.stray_clients import StrayClients
-from gossipsa.replication.audit import Audited, Auditor
-from gossipsa.replication.audits import Audits
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
-from gossipsa.restart.adoption import Adoption
-from gossipsa.restart.returns import Returns
-from gossipsa.restart.unused_routes import UnusedRoutes
-from gossipsa.takeover.announcer import Announcer
-from gossipsa.takeover.cases import Cases
-from gossipsa.takeover.conflict import Conflicts
-from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.dead_gateways import LeftGateways
-from gossipsa.takeover.installing import Removals
-from gossipsa.takeover.kept_records import KeptRecords
-from gossipsa.takeover.notices import Notices
-from gossipsa.takeover.numbers import PacedRekeys, RaisedCeilings
-from gossipsa.takeover.own_clients import OwnClients
-from gossipsa.takeover.part import Shared
-from gossipsa.tickets.awaited_keys import AwaitedKeys
-from gossipsa.tickets.given_keys import GivenKeys
-from gossipsa.tickets.newcomers import Newcomers
-from gossipsa.tickets.standing_by import StandingBy
-from gossipsa.tickets.tickets import Tickets
 from gossipsa.wire.keyring import Keyring
 
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 
+from gossipsa.core.failover.protection import Protection
+from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, GatewayName, Holder
-from gossipsa.mesh.mesh_view import MeshView
-from gossipsa.movability.protection import Protection
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.replication.owned_record import OwnedRecord
-from gossipsa.replication.packed_record import PackedRecord
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
 from gossipsa.status import CopyStatus, Rehearsal
 
 NO_COPY = "no-copy"

@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from gossipsa.addresses.listening import ListenForClients
-from gossipsa.core.effects import AddressEffect, TakeAddress
-from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
-from gossipsa.core.settings import AddressSettings
+from gossipsa.core.addresses.listening import ListenForClients
+from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
 if TYPE_CHECKING:
     # Loads pyroute2, which the in-memory kernel does without.
-    from gossipsa.address_means.client_packets import ClientPackets
-    from gossipsa.address_means.host import PlacedAddress
-    from gossipsa.address_means.means import AddressMeans
+    from gossipsa.backends.addresses.client_packets import ClientPackets
+    from gossipsa.backends.addresses.host import PlacedAddress
+    from gossipsa.backends.addresses.means import AddressMeans
 
 
 logger = logging.getLogger(__name__)

@@ -8,9 +8,10 @@ from ipaddress import ip_address
 
 import trio
 
-from gossipsa.config import Configuration
-from gossipsa.core.effects import AddressEffect
-from gossipsa.core.inputs import (
+from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.core.model.effects import AddressEffect
+from gossipsa.core.model.ike_addresses import IkeAddresses
+from gossipsa.core.model.inputs import (
     AddressAction,
     AddressesFound,
     AddressRequested,
@@ -18,15 +19,14 @@ from gossipsa.core.inputs import (
     MeshAddressFound,
 )
 from gossipsa.daemon.address_holder import AddressHolder
+from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.host_address_list import follow_host_addresses
-from gossipsa.daemon.ike_daemon import IkeDaemon
 from gossipsa.daemon.mesh_address import MeshAddress
 from gossipsa.daemon.own_addresses import OwnAddresses
+from gossipsa.daemon.state_files import read_pins
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import GatewayName, IpAddress
-from gossipsa.ike_addresses import IkeAddresses
-from gossipsa.state_files import read_pins
 
 
 class AddressWatch:
@@ -98,9 +98,9 @@ class AddressWatch:
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
         # Loads pyroute2, which the in-memory kernel does without.
-        from gossipsa.address_means.client_packets import ClientPackets  # noqa: PLC0415
-        from gossipsa.address_means.host import HostAddresses  # noqa: PLC0415
-        from gossipsa.address_means.means import open_means  # noqa: PLC0415
+        from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
+        from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
+        from gossipsa.backends.addresses.means import open_means  # noqa: PLC0415
 
         assert configuration.xfrm is not None
         host = HostAddresses()

@@ -20,7 +20,7 @@ from typing import Annotated, Any
 import msgspec
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.admin_operations import OPERATIONS
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gateway_answers import EVENT_NUMBER_MAX

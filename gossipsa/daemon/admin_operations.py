@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from gossipsa.daemon.gateway_answers import Events, Found, Takeovers
-from gossipsa.diagnosis.examination import Examination
+from gossipsa.examination import Examination
 from gossipsa.status import GatewayStatus, Rehearsal, Unserved
 
 

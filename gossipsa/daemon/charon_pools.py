@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import trio
 
+from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici import ViciCommands
+from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import IpNetwork
-from gossipsa.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.strongswan.pool_listing import Pool, list_pools
-from gossipsa.strongswan.settings import CharonSettings
-from gossipsa.strongswan.vici import ViciCommands
-from gossipsa.strongswan.vici_codec import ViciMessage, subsections, text
 
 
 async def read_pools(settings: CharonSettings | None) -> list[IpNetwork] | None:

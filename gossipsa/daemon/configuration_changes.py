@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from gossipsa.config import Configuration
 from gossipsa.config_table import key_of_field, settings_fields
+from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import Endpoint
 
 _PLACES = {

@@ -7,18 +7,18 @@ from itertools import chain
 
 import trio
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import CountersRead, Input
-from gossipsa.daemon.backends import SAS_AT_ONCE, Backends
-from gossipsa.daemon.batches import in_turns
-from gossipsa.daemon.client_parts import SaPair, counters_of, sa_pairs
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.install.backends import SAS_AT_ONCE, Backends
+from gossipsa.backends.install.client_parts import SaPair, counters_of, sa_pairs
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.packet_limits import needs_fence
+from gossipsa.backends.kernel.backend import KernelSa, SaId
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import CountersRead, Input
 from gossipsa.daemon.counts import Count, Counts
-from gossipsa.daemon.number_keeper import NumberKeeper
-from gossipsa.daemon.packet_limits import needs_fence
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-from gossipsa.kernel.backend import KernelSa, SaId
 
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from gossipsa.core.effects import (
+from gossipsa.core.mesh.questions import HeardFromGateway
+from gossipsa.core.mesh.renewed_identities import RememberIdentities
+from gossipsa.core.model.effects import (
     ActivateClient,
     AddressEffect,
     AdoptClients,
@@ -23,7 +25,7 @@ from gossipsa.core.effects import (
     SendFrame,
     SendIke,
 )
-from gossipsa.core.inputs import Input
+from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
@@ -32,8 +34,6 @@ from gossipsa.daemon.single_frames import SingleFrames
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_sender import StreamSender
 from gossipsa.daemon.udp import MeshSocket
-from gossipsa.mesh.questions import HeardFromGateway
-from gossipsa.mesh.renewed_identities import RememberIdentities
 
 
 class EffectDispatch:

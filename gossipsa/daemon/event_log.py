@@ -13,10 +13,11 @@ from typing import Literal
 
 import msgspec
 
-from gossipsa.config import LogConfiguration
-from gossipsa.core.effects import Report
+from gossipsa.compat import released_path
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.appended_file import AppendedFile
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
+from gossipsa.daemon.config import LogConfiguration
 from gossipsa.daemon.event_levels import REPEATED, level_of
 from gossipsa.daemon.line_writer import LineStream, LineWriter, Trouble
 from gossipsa.daemon.repeats import Repeats
@@ -170,7 +171,7 @@ class EventLog:
                 level=record.levelname.lower(),
                 event="log",
                 own=self._own,
-                logger=record.name,
+                logger=released_path(record.name),
                 detail=encodable(message),
             )
         )

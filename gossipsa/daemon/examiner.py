@@ -7,9 +7,9 @@ from functools import partial
 
 import trio
 
-from gossipsa.config import Configuration
-from gossipsa.core.effects import Report
-from gossipsa.diagnosis.examination import Examination, Finding, as_warnings
+from gossipsa.core.model.effects import Report
+from gossipsa.daemon.config import Configuration
+from gossipsa.examination import Examination, Finding, as_warnings
 
 _FIRST_S = 30.0
 """Gives charon and the mesh time to start."""
@@ -62,7 +62,7 @@ class Examiner:
 
 def _examine(configuration: Configuration) -> Examination:
     # Imported late, to keep the daemon's start short.
-    from gossipsa.diagnosis.examine import examine_safely  # noqa: PLC0415
+    from gossipsa.daemon.doctor.examine import examine_safely  # noqa: PLC0415
 
     return examine_safely(configuration, is_running=True)
 

@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple, replace
 
-from gossipsa.diagnosis.examination import Examination
 from gossipsa.errors import PeerError
+from gossipsa.examination import Examination
 from gossipsa.status import ClientExplanation, GatewayStatus, Happening, Rehearsal, TakeoverAccount, Unserved
 
 EVENT_NUMBER_MAX = (1 << 63) - 1

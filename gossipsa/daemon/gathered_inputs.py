@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.inputs import Input
+from gossipsa.core.model.inputs import Input
 
 _AT_ONCE_MAX = 64
 """More of them would keep the core busy for too long."""

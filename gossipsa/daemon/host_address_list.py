@@ -7,11 +7,11 @@ from contextlib import suppress
 
 import trio
 
-from gossipsa.core.inputs import HostAddressesListed, Input
+from gossipsa.backends.kernel.host_addresses import ask_host_addresses
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
+from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
+from gossipsa.core.model.inputs import HostAddressesListed, Input
 from gossipsa.errors import KernelError
-from gossipsa.kernel.host_addresses import ask_host_addresses
-from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.kernel.xfrm.request_socket import NetlinkSocket
 
 _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""

@@ -8,24 +8,24 @@ from dataclasses import dataclass
 import msgspec
 import trio
 
-from gossipsa.calls.redirect import SendRedirect
-from gossipsa.core.effects import Report, SendIke
-from gossipsa.core.inputs import IkeReceived, Input, Observed
-from gossipsa.daemon.batches import batches
+from gossipsa.backends.batches import batches
+from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
+from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.model.effects import Report, SendIke
+from gossipsa.core.model.inputs import IkeReceived, Input, Observed
+from gossipsa.core.model.knock import decode_knock
+from gossipsa.core.model.ticket_datagrams import peek_datagram
+from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.send_failures import QUEUE_FULL, describe
-from gossipsa.doors.knock import decode_knock
-from gossipsa.doors.open_doors import Knocked
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
-from gossipsa.kernel.backend import IkeDatagram, Kernel
-from gossipsa.tickets.datagrams import peek_datagram
-from gossipsa.tickets.resuming import HeardOfTicket
 
 _WAITING_MAX = 8192
 _HANDSHAKES = frozenset({ExchangeType.IKE_SA_INIT, ExchangeType.IKE_AUTH, ExchangeType.IKE_INTERMEDIATE})

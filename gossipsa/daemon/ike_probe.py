@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 
 import trio
 
-from gossipsa.core.inputs import IkeProbeAnswered, Input
+from gossipsa.core.model.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.send_failures import QUEUE_FULL

@@ -13,7 +13,11 @@ from typing import Any
 import trio
 from trio.lowlevel import ParkingLot
 
-from gossipsa.core.effects import (
+from gossipsa.backends.install.client_checker import ClientChecker
+from gossipsa.backends.install.client_installer import ClientInstaller, RouteAnew
+from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.core.model.effects import (
     ActivateClient,
     AdoptClients,
     CheckClients,
@@ -33,13 +37,9 @@ from gossipsa.core.effects import (
     RouteClient,
     UnblockClient,
 )
-from gossipsa.core.inputs import ClientFailed, Input
+from gossipsa.core.model.inputs import ClientFailed, Input
 from gossipsa.daemon.batch_size import BatchSize
-from gossipsa.daemon.client_checker import ClientChecker
-from gossipsa.daemon.client_installer import ClientInstaller, RouteAnew
-from gossipsa.daemon.client_keeper import ClientKeeper
 from gossipsa.daemon.gathered_inputs import gather
-from gossipsa.daemon.number_keeper import NumberKeeper
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 

@@ -18,14 +18,16 @@ from importlib import import_module
 import msgspec
 import trio
 
-from gossipsa.architecture import require_supported
-from gossipsa.config import Configuration
+from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.backends.kernel.architecture import require_supported
+from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.collector import freeze_survivors
+from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.event_log import EventLog, EventLogHandler
 from gossipsa.daemon.hardening import harden_process
-from gossipsa.daemon.ike_daemon import IkeDaemon
 from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.daemon.service import Service, open_service
 from gossipsa.daemon.succession import Successor, addressee, end_running
@@ -37,8 +39,6 @@ from gossipsa.daemon.supervisor import (
 )
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.kernel.backend import Kernel
-from gossipsa.kernel.direct_install import DirectInstall
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 
@@ -180,15 +180,15 @@ def import_parts(configuration: Configuration) -> None:
     """What only some gateways need: loaded before there is anything that waits for us."""
     parts = []
     if configuration.charon is not None:
-        parts.append("strongswan.adapter")
+        parts.append("backends.strongswan.adapter")
     if configuration.xfrm is None:
-        parts.append("kernel.memory")
+        parts.append("backends.kernel.memory")
     else:
         parts += (
-            "kernel.xfrm.kernel",
-            "kernel.xfrm.preload",
-            "address_means.means",
-            "address_means.client_packets",
+            "backends.kernel.xfrm.kernel",
+            "backends.kernel.xfrm.preload",
+            "backends.addresses.backend",
+            "backends.addresses.client_packets",
         )
     for part in parts:
         import_module(f"gossipsa.{part}")
@@ -196,7 +196,7 @@ def import_parts(configuration: Configuration) -> None:
 
 async def _preload_kernel() -> None:
     """Have the kernel load its ciphers: the first SA of each stalls the SAD for seconds."""
-    from gossipsa.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
 
     for missing in await preload_ciphers():
         logger.info("this kernel does not support the cipher %s", missing)
@@ -207,13 +207,16 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
     """The kernel that the configuration asks for. Raises KernelError."""
     # Each loads much that the other does without.
     if configuration.xfrm is None:
-        from gossipsa.kernel.memory import MemoryKernelSettings, open_memory_kernel  # noqa: PLC0415
+        from gossipsa.backends.kernel.memory import (
+            MemoryKernelSettings,  # noqa: PLC0415
+            open_memory_kernel,  # noqa: PLC0415
+        )
 
         listen = Endpoint(configuration.gateway.ike_addresses[0], configuration.gateway.ike_port)
         async with open_memory_kernel(MemoryKernelSettings(listen=listen)) as memory:
             yield memory
         return
-    from gossipsa.kernel.xfrm.kernel import open_xfrm_kernel  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm.kernel import open_xfrm_kernel  # noqa: PLC0415
 
     async with open_xfrm_kernel(configuration.xfrm) as xfrm:
         yield xfrm
@@ -229,8 +232,8 @@ def open_ike_daemon(
     """
     if configuration.charon is None:
         return DirectInstall(kernel)
-    from gossipsa.ha_guard.protection import inspect_protection  # noqa: PLC0415
-    from gossipsa.strongswan.adapter import Charon  # noqa: PLC0415
+    from gossipsa.backends.ha_guard.protection import inspect_protection  # noqa: PLC0415
+    from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
 
     ha_socket = inherited.get(HA_SOCKET_NAME)
     if ha_socket is None:

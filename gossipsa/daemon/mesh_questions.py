@@ -1,6 +1,6 @@
 """What operators ask, answered here and by the other gateways: each tells what it knows.
 
-A question to another gateway goes through the core as a sealed message; see `mesh/questions.py`.
+A question to another gateway goes through the core as a sealed message; see `core/mesh/questions.py`.
 """
 
 from __future__ import annotations
@@ -11,27 +11,27 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import Input
+from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.inspection import Inspection
-from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
-from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, Takeovers, checked_answer
-from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
-from gossipsa.daemon.version import release
-from gossipsa.diagnosis.examination import Examination
-from gossipsa.errors import GossipsaError
-from gossipsa.identifiers import ClientId, GatewayName
-from gossipsa.mesh.questions import (
+from gossipsa.core.mesh.questions import (
     ANSWER_BYTES_MAX,
     AnswerGateway,
     AskGateway,
     HeardFromGateway,
     SayToGateway,
 )
-from gossipsa.moves.planned_moves import MoveClient
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import Input
+from gossipsa.core.swim.allowance import SenderAllowances
+from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
+from gossipsa.daemon.clock import monotonic_ns
+from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, Takeovers, checked_answer
+from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
+from gossipsa.daemon.version import release
+from gossipsa.errors import GossipsaError
+from gossipsa.examination import Examination
+from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import GatewayStatus, Rehearsal
-from gossipsa.swim.allowance import SenderAllowances
 
 T = TypeVar("T")
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 
 _PATIENCE_S = 30.0
 """Much longer than joining takes, after a start or a partition."""

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon.health.conditions import Condition
+from gossipsa.daemon.health.summary import State, assess
 from gossipsa.daemon.metric_texts import RENAMED, text_of
-from gossipsa.health.conditions import Condition
-from gossipsa.health.summary import State, assess
-from gossipsa.replication.obstacles import Obstacle
 from gossipsa.status import GatewayStatus, MemberStatus
 
 PREFIX = "gossipsa"

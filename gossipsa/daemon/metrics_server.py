@@ -8,7 +8,7 @@ from functools import partial
 
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.metrics import Family, render_text
 from gossipsa.daemon.process_metrics import PREFIX, process_families
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure

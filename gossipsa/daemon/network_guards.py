@@ -3,7 +3,7 @@
 Such traffic never left that gateway. Once the clients are spread over several gateways, a packet for a client
 that is served elsewhere matches no IPsec policy, and the default route would send it out unencrypted. So each
 gateway learns the client networks of the gateways whose records it holds. From the first move on, it has the
-kernel keep traffic within those networks off the default route (`kernel/xfrm/guard_tables.py`).
+kernel keep traffic within those networks off the default route (`backends/kernel/xfrm/guard_tables.py`).
 """
 
 from __future__ import annotations
@@ -15,21 +15,21 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.core.effects import NoteClientNetworks, Report
-from gossipsa.core.inputs import Input
-from gossipsa.daemon.backends import Reasons
-from gossipsa.daemon.client_parts import client_networks
+from gossipsa.backends.guards.cover import cover
+from gossipsa.backends.guards.exchange import Exchange
+from gossipsa.backends.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
+from gossipsa.backends.guards.home_networks import HomeNetworks
+from gossipsa.backends.install.backends import Reasons
+from gossipsa.backends.install.client_parts import client_networks
+from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.prefix import Prefix, host_prefix, prefix_of
+from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
+from gossipsa.core.model.effects import NoteClientNetworks, Report
+from gossipsa.core.model.inputs import Input
 from gossipsa.errors import KernelError
-from gossipsa.guards.cover import cover
-from gossipsa.guards.exchange import Exchange
-from gossipsa.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
-from gossipsa.guards.home_networks import HomeNetworks
 from gossipsa.identifiers import ClientId, GatewayName, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import Kernel
-from gossipsa.kernel.prefix import Prefix, host_prefix, prefix_of
 from gossipsa.key_files import replace_file
-from gossipsa.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
 
 STATE_FILE = "client-networks"
 TOPIC = "networks"

@@ -7,12 +7,12 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends.kernel.host_addresses import ask_host_addresses, local_mesh_address, serving_addresses
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
+from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
+from gossipsa.core.model.ike_addresses import replace_by_family
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
-from gossipsa.ike_addresses import replace_by_family
-from gossipsa.kernel.host_addresses import ask_host_addresses, local_mesh_address, serving_addresses
-from gossipsa.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.kernel.xfrm.request_socket import NetlinkSocket
 
 _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""

@@ -10,15 +10,15 @@ from collections.abc import Awaitable, Callable
 import msgspec
 import trio
 
-from gossipsa.config import Configuration, load_configuration
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import AddressesFound, Input, TrustListGiven
-from gossipsa.core.settings import GatewaySettings
+from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import AddressesFound, Input, TrustListGiven
+from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon.appended_file import AppendedFile
+from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.configuration_changes import changed_settings
 from gossipsa.daemon.event_log import EventLog, level_number, open_events_file
 from gossipsa.errors import GossipsaError
-from gossipsa.mesh.renewed_identities import IdentitiesGiven
 from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
 

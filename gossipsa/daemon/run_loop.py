@@ -12,8 +12,8 @@ from typing import Protocol
 
 import trio
 
-from gossipsa.core.effects import Effect
-from gossipsa.core.inputs import CountersRead, FrameReceived, Input, TimerDue
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import CountersRead, FrameReceived, Input, TimerDue
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.collector import collect_young
 from gossipsa.daemon.gathered_inputs import GatheredInputs

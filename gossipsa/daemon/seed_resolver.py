@@ -7,12 +7,12 @@ from itertools import chain
 
 import trio
 
-from gossipsa.config import Configuration
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import Input, SeedsChanged
-from gossipsa.core.settings import SEEDS_MAX
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import Input, SeedsChanged
+from gossipsa.core.model.settings import SEEDS_MAX
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.identifiers import Endpoint
-from gossipsa.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.seeds import SeedName
 
 _REFRESH_S = 60

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 import trio
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import Input, Observed
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import Input, Observed
 from gossipsa.errors import KernelError
 
 EVENT = "send-failed"

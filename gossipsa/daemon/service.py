@@ -11,10 +11,20 @@ from functools import partial
 import msgspec
 import trio
 
-from gossipsa.config import Configuration
-from gossipsa.core.effects import OPTIONAL_EFFECTS, Report
+from gossipsa.backends.batches import batches
+from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
+from gossipsa.backends.install.backends import Backends
+from gossipsa.backends.install.client_checker import ClientChecker
+from gossipsa.backends.install.client_installer import ClientInstaller
+from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.inputs import (
+from gossipsa.core.mesh.questions import HeardFromGateway
+from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Report
+from gossipsa.core.model.inputs import (
     ClientChanged,
     ClientDeleted,
     ClientsAdopted,
@@ -29,21 +39,16 @@ from gossipsa.core.inputs import (
 )
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon.backends import Backends
-from gossipsa.daemon.batches import batches
 from gossipsa.daemon.charon_pools import read_pools
-from gossipsa.daemon.client_checker import ClientChecker
-from gossipsa.daemon.client_installer import ClientInstaller
-from gossipsa.daemon.client_keeper import ClientKeeper
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.collector import thaw_now_and_then
+from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.examiner import Examiner
 from gossipsa.daemon.gathered_inputs import gather
-from gossipsa.daemon.ike_daemon import IkeDaemon, IkeDaemonEvent
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
 from gossipsa.daemon.installer import Installer
@@ -52,11 +57,11 @@ from gossipsa.daemon.mesh_watch import watch_mesh
 from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.daemon.network_guards import NetworkGuards
-from gossipsa.daemon.number_keeper import NumberKeeper
 from gossipsa.daemon.reload import Reloader
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.seed_resolver import SeedResolver
 from gossipsa.daemon.single_frames import SingleFrames
+from gossipsa.daemon.state_files import is_drained, read_called_owners, read_members, read_renewed
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
@@ -65,11 +70,6 @@ from gossipsa.daemon.takeover_progress import ProgressWatch
 from gossipsa.daemon.udp import MeshSocket, open_udp
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
-from gossipsa.kernel.backend import Kernel
-from gossipsa.kernel.direct_install import DirectInstall
-from gossipsa.mesh.questions import HeardFromGateway
-from gossipsa.mesh.renewed_identities import IdentitiesGiven
-from gossipsa.state_files import is_drained, read_called_owners, read_members, read_renewed
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import Identity

@@ -8,11 +8,16 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberPins, RememberTrust, Report
-from gossipsa.core.inputs import DrainRequested
-from gossipsa.errors import ConfigurationError
-from gossipsa.mesh.renewed_identities import RememberIdentities
-from gossipsa.state_files import (
+from gossipsa.core.mesh.renewed_identities import RememberIdentities
+from gossipsa.core.model.effects import (
+    RememberCalledOwners,
+    RememberMembers,
+    RememberPins,
+    RememberTrust,
+    Report,
+)
+from gossipsa.core.model.inputs import DrainRequested
+from gossipsa.daemon.state_files import (
     write_called_owners,
     write_drained,
     write_identities,
@@ -20,6 +25,7 @@ from gossipsa.state_files import (
     write_pins,
     write_trust_list,
 )
+from gossipsa.errors import ConfigurationError
 
 Remembered = (
     RememberTrust

@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable
 import msgspec
 import trio
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import FrameReceived, Input
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import FrameReceived, Input
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import FrameError, FrameReader
 from gossipsa.daemon.request_boundary import RequestBoundary

@@ -11,7 +11,7 @@ from collections.abc import Callable
 import msgspec
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
 from gossipsa.daemon.request_boundary import RequestBoundary

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.failover.states import State
+from gossipsa.core.model.effects import Report
 from gossipsa.status import TakeoverProgress
-from gossipsa.takeover.states import State
 
 _INTERVAL_S = 1.0
 _MOVED = "client-moved"

@@ -10,7 +10,7 @@ from ipaddress import IPv6Address, ip_address
 
 import trio
 
-from gossipsa.core.inputs import DatagramReceived
+from gossipsa.core.model.inputs import DatagramReceived
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.errors import ConfigurationError

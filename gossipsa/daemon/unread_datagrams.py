@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from gossipsa.core.inputs import DatagramReceived
+from gossipsa.core.model.inputs import DatagramReceived
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.counts import Count, Counts
 

@@ -10,16 +10,23 @@ from random import Random
 from types import SimpleNamespace
 from typing import cast
 
-from gossipsa.addresses.messages import AddressMessage
-from gossipsa.addresses.service_addresses import ServiceAddresses
-from gossipsa.addresses.states import State
-from gossipsa.core.effects import AddressEffect, LeaveAddress, ProbeIke, RememberPins, Report, TakeAddress
-from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressInput, AddressLeft, AddressTaken
-from gossipsa.core.outbox import Outbox
-from gossipsa.core.settings import AddressSettings, GatewaySettings, TakeoverSettings
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
+from gossipsa.core.addresses.states import State
+from gossipsa.core.model.address_messages import AddressMessage
+from gossipsa.core.model.effects import (
+    AddressEffect,
+    LeaveAddress,
+    ProbeIke,
+    RememberPins,
+    Report,
+    TakeAddress,
+)
+from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressInput, AddressLeft, AddressTaken
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.settings import AddressSettings, GatewaySettings, TakeoverSettings
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.swim.settings import LAN
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
-from gossipsa.replication.owned_record import OwnedRecord
-from gossipsa.swim.settings import LAN
 
 MS = 1_000_000
 S = 1_000 * MS

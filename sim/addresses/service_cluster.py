@@ -11,12 +11,12 @@ from functools import partial
 from ipaddress import IPv4Network
 from typing import Any
 
-from gossipsa.address_means.lan import Lan
-from gossipsa.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.addresses.paths import OPEN_NS
-from gossipsa.core.effects import AddressEffect, TakeAddress
-from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
-from gossipsa.core.settings import AddressSettings
+from gossipsa.backends.addresses.lan import Lan
+from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
+from gossipsa.core.addresses.paths import OPEN_NS
+from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.header import decode_header

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from gossipsa.core.history import EVENTS_MAX
-from gossipsa.replication.shards import SHARD_COUNT
+from gossipsa.core.model.shards import SHARD_COUNT
 from sim.checkers.checker import Checker, Patience
 from sim.cluster import Cluster
 from sim.host import BACKLOG_MAX as ARRIVALS_MAX

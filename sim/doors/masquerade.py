@@ -10,7 +10,7 @@ from ipaddress import IPv4Address
 
 from gossipsa.client.connection import Connection
 from gossipsa.client.door_keeper import DoorKeeper
-from gossipsa.doors.knock import Knock, decode_answer, encode_knock
+from gossipsa.core.model.knock import Knock, decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from sim.client import Client
 from sim.cluster import IKE_PORT, Cluster, ClusterSettings

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NoReturn
 
-from gossipsa.daemon.ike_daemon import ActivateClient, Answer, ExpectRequest, ImportClient
+from gossipsa.backends.ike_daemon import ActivateClient, Answer, ExpectRequest, ImportClient
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
-from gossipsa.kernel.client_sas import client_sas
-from gossipsa.kernel.memory_sad import Operation
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.install.kernel_adapter import ask_kernel
@@ -21,7 +21,7 @@ _NOT_HELD = "the IKE daemon does not have the client"
 
 
 class SimulatedIkeAdapter:
-    """Implements `gossipsa.daemon.ike_daemon.IkeDaemon`. Each request that changes something is a step."""
+    """Implements `gossipsa.backends.ike_daemon.IkeDaemon`. Each request that changes something is a step."""
 
     def __init__(self, host: Host, steps: Steps) -> None:
         self._host = host

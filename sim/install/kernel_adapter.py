@@ -6,10 +6,7 @@ import errno
 from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn, TypeVar
 
-from gossipsa.errors import KernelError
-from gossipsa.identifiers import Endpoint
-from gossipsa.ipsec.traffic_selector import Network
-from gossipsa.kernel.backend import (
+from gossipsa.backends.kernel.backend import (
     Answer,
     ClientRoute,
     Destination,
@@ -20,7 +17,10 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.traffic_selector import Network
 from sim.host import Host
 from sim.install.steps import Steps
 
@@ -39,7 +39,7 @@ def ask_kernel(
 
 
 class SimulatedKernelAdapter:
-    """Implements `gossipsa.kernel.backend.Kernel`. Each request that reaches the kernel is a step.
+    """Implements `gossipsa.backends.kernel.backend.Kernel`. Each request that reaches the kernel is a step.
 
     Simulated hosts have no interfaces and no default route, so route checks and guards do nothing.
     """

@@ -23,7 +23,7 @@ def _suspend(register: Callable[[Action], None]) -> Generator[Callable[[Action],
 
 
 class VirtualRuntime:
-    """Implements `gossipsa.daemon.client_runtime.Runtime`.
+    """Implements `gossipsa.backends.install.client_runtime.Runtime`.
 
     Tasks wait while their process is paused. When it dies they are never resumed, so they cannot clean up.
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import NamedTuple
 
-from gossipsa.core import effects
+from gossipsa.core.model import effects
 from gossipsa.ipsec.security_association import ClientState
 
 

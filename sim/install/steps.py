@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from gossipsa.core.effects import Effect
+from gossipsa.core.model.effects import Effect
 from sim.host import Host
 from sim.install.runtime import Semaphore, VirtualRuntime
 

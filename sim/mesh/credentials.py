@@ -47,7 +47,7 @@ def issue(name: GatewayName, key: SigningKey, *, genuine: bool = True) -> bytes:
 
 
 class MemberCredentials:
-    """Answers `gossipsa.swim.credentials.Credentials`."""
+    """Answers `gossipsa.core.swim.credentials.Credentials`."""
 
     def __init__(self, name: GatewayName) -> None:
         self._key = member_key(name)

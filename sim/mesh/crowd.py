@@ -7,9 +7,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
+from gossipsa.core.swim.settings import MILLISECOND_NS
 from gossipsa.daemon.unread_datagrams import WORTH_READING_NS
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.settings import MILLISECOND_NS
 from sim.mesh.network import Host, Network
 
 SLICE_NS = 3 * MILLISECOND_NS

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from rich.table import Table
 
-from gossipsa.swim.outputs import MemberFailed, MemberSuspected
-from gossipsa.swim.settings import SECOND_NS
+from gossipsa.core.swim.outputs import MemberFailed, MemberSuspected
+from gossipsa.core.swim.settings import SECOND_NS
 from sim.mesh.experiment import SIZES, Sample, settled, sites_of, table_of
 
 WATCHERS = 6

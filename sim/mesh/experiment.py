@@ -8,7 +8,7 @@ from statistics import median
 
 from rich.table import Table
 
-from gossipsa.swim.settings import LAN, SECOND_NS, SwimSettings
+from gossipsa.core.swim.settings import LAN, SECOND_NS, SwimSettings
 from sim.mesh.network import Network, names
 from sim.mesh.site_map import SiteMap
 

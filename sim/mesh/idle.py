@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from rich.table import Table
 
-from gossipsa.swim.settings import SECOND_NS
+from gossipsa.core.swim.settings import SECOND_NS
 from sim.mesh.experiment import SIZES, settled, sites_of, table_of
 
 MEASURED_NS = 30 * SECOND_NS

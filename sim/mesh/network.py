@@ -11,11 +11,11 @@ from random import Random
 
 import msgspec
 
+from gossipsa.core.swim.messages import StateReply, StateRequest, SwimPacket
+from gossipsa.core.swim.outputs import Event, MemberFailed, MemberJoined, MemberLeft, Outputs, Send
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
+from gossipsa.core.swim.swim import Swim, one_site
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.swim.messages import StateReply, StateRequest, SwimPacket
-from gossipsa.swim.outputs import Event, MemberFailed, MemberJoined, MemberLeft, Outputs, Send
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
-from gossipsa.swim.swim import Swim, one_site
 from sim.mesh.credentials import MemberCredentials
 from sim.mesh.site_map import SiteMap
 

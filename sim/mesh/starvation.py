@@ -25,9 +25,9 @@ from typing import NamedTuple
 
 from rich.table import Table
 
+from gossipsa.core.swim.outputs import MemberFailed
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.outputs import MemberFailed
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
 from sim.mesh.experiment import table_of
 from sim.mesh.network import Network
 

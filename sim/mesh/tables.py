@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from rich.table import Table
 
-from gossipsa.swim.settings import SECOND_NS
+from gossipsa.core.swim.settings import SECOND_NS
 from sim.mesh import detection, healing, idle, starvation
 
 BENCH_SIZES = (8, 32, 64)

@@ -6,28 +6,27 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from gossipsa.calls import redirect
-from gossipsa.core.effects import Effect
+from gossipsa.core.failover import conflict, redirect
+from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.claims import Claims
+from gossipsa.core.failover.conflict import Conflicts
+from gossipsa.core.failover.dead_gateways import LeftGateways
+from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.notices import Notices
+from gossipsa.core.failover.numbers import PacedRekeys
+from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.failover.turns import Turns
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.owned_index import OwnedIndex
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import Epoch
 from gossipsa.ikev2.message import seal_message
 from gossipsa.ipsec.lanes import ALL_LANES, LaneBook
-from gossipsa.message_ids.used import UsedMessageIds
-from gossipsa.message_ids.windows import IkeWindows
-from gossipsa.replication.owned_index import OwnedIndex
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
-from gossipsa.takeover import conflict
-from gossipsa.takeover.case import Case
-from gossipsa.takeover.claims import Claims
-from gossipsa.takeover.conflict import Conflicts
-from gossipsa.takeover.dead_gateways import LeftGateways
-from gossipsa.takeover.notices import Notices
-from gossipsa.takeover.numbers import PacedRekeys
-from gossipsa.takeover.states import Event, State
-from gossipsa.takeover.takeovers import Takeovers
-from gossipsa.takeover.turns import Turns
 from sim.host import Host
 from sim.mutations import drivers, of_addresses
 from sim.mutations.mutation import Mutation, both, patched, planted

@@ -10,15 +10,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gossipsa.addresses.listening import ListenForClients
-from gossipsa.core import effects
-from gossipsa.core.effects import Effect
-from gossipsa.core.inputs import ClientActivated, Input
-from gossipsa.daemon.backends import Backends, Reasons
-from gossipsa.daemon.client_installer import ClientInstaller, States
-from gossipsa.daemon.client_parts import Pair, blocks_of
+from gossipsa.backends.install.backends import Backends, Reasons
+from gossipsa.backends.install.client_installer import ClientInstaller, States
+from gossipsa.backends.install.client_parts import Pair, blocks_of
+from gossipsa.backends.kernel.backend import UNLIMITED_PACKETS, SetNumbers, SetPacketLimit
+from gossipsa.core.addresses.listening import ListenForClients
+from gossipsa.core.model import effects
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import ClientActivated, Input
 from gossipsa.identifiers import ClientId, IpAddress
-from gossipsa.kernel.backend import UNLIMITED_PACKETS, SetNumbers, SetPacketLimit
 from sim.client import Client
 from sim.driver import Driver
 from sim.ike_daemon import DaemonSession

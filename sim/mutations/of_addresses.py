@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from gossipsa.addresses.paths import Paths
-from gossipsa.addresses.service_addresses import ServiceAddresses
-from gossipsa.addresses.states import Event, State
+from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
+from gossipsa.core.addresses.states import Event, State
 from sim.mutations import drivers
 from sim.mutations.mutation import Mutation, patched, planted
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.cluster import ClusterSettings
 from sim.scenarios.scenario import Scenario, Stage
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS

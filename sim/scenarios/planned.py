@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.checkers import Patience
 from sim.cluster import ClusterSettings
 from sim.network import CLIENT_TRAFFIC, Cut, Weather

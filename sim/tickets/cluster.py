@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from gossipsa.client.connection import Connection
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.outgoing import Outgoing
-from gossipsa.doors.knock import Knock, decode_answer
+from gossipsa.core.model.knock import Knock, decode_answer
+from gossipsa.core.model.ticket_datagrams import channel_key, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
-from gossipsa.tickets.datagrams import channel_key, peek_datagram
 from sim.client import Client
 from sim.cluster import Cluster
 from sim.host import Host

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from gossipsa.core.model.ticket_datagrams import ClearMessage, TicketDatagram, open_clear, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.tickets.datagrams import ClearMessage, TicketDatagram, open_clear, peek_datagram
 from sim.client import Client
 from sim.cluster import IKE_PORT
 from sim.host import Host

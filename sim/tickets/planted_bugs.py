@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core import effects
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.tickets.newcomers import Newcomers
-from gossipsa.tickets.resuming import BroughtTickets
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.model import effects
+from gossipsa.core.tickets.newcomers import Newcomers
+from gossipsa.core.tickets.resuming import BroughtTickets
 from sim.checkers import Patience
 from sim.cluster import Cluster, Watcher
 from sim.mutations.drivers import NoFence

@@ -12,9 +12,9 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.address_means import client_packets
-from gossipsa.address_means.client_packets import ClientPackets
-from gossipsa.addresses.listening import ClientHeard, ListenForClients
+from gossipsa.backends.addresses import client_packets
+from gossipsa.backends.addresses.client_packets import ClientPackets
+from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 

@@ -9,13 +9,13 @@ from ipaddress import ip_address, ip_network
 import pytest
 import trio
 
-from gossipsa.address_means.command import Command, CommandFailedError
-from gossipsa.address_means.host import METRIC_FIRST, HostAddresses
-from gossipsa.address_means.lan import Lan
-from gossipsa.address_means.route import Route
-from gossipsa.core.effects import LeaveAddress, TakeAddress
-from gossipsa.core.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
-from gossipsa.core.settings import AddressSettings
+from gossipsa.backends.addresses.command import Command, CommandFailedError
+from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
+from gossipsa.backends.addresses.lan import Lan
+from gossipsa.backends.addresses.route import Route
+from gossipsa.core.model.effects import LeaveAddress, TakeAddress
+from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon import address_holder
 from gossipsa.daemon.address_holder import AddressHolder
 from gossipsa.errors import KernelError

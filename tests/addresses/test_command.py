@@ -6,11 +6,10 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.addresses.status import AddressStatus
 from gossipsa.cli.commands import main
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.counts import Counts
-from gossipsa.status import GatewayStatus, IdentityStatus
+from gossipsa.status import AddressStatus, GatewayStatus, IdentityStatus
 
 HELD = AddressStatus(
     address="198.51.100.1",

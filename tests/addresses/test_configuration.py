@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.cli.address_advice import address_complaints, describe_addresses
-from gossipsa.config import load_configuration
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "addresses" / "lan.toml"

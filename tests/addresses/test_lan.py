@@ -5,8 +5,8 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.inputs import AddressAction, AddressRequested
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.inputs import AddressAction, AddressRequested
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.lan import MS, Lan, S
 
 SETTLED_NS = 30 * S

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from gossipsa.addresses.paths import OPEN_NS, Paths
-from gossipsa.calls.redirect import Redirect
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.addresses.paths import OPEN_NS, Paths
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import peek_header
 from tests.client_states import make_client_state

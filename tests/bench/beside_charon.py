@@ -21,15 +21,15 @@ import msgspec
 import trio
 from rich.table import Table
 
-from gossipsa.core.effects import RemoveClient
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.ike_daemon import ActivateClient, IkeDaemonStarted, ImportClient
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model.effects import RemoveClient
 from gossipsa.daemon import batch_size
-from gossipsa.daemon.batches import in_turns
-from gossipsa.daemon.ike_daemon import ActivateClient, IkeDaemonStarted, ImportClient
 from gossipsa.daemon.installer import BATCH_MAX, TOLD_AT_ONCE_MAX
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState, Identity
-from gossipsa.strongswan.adapter import Charon
-from gossipsa.strongswan.settings import CharonSettings
 from tests.bench.state.clients import make_client
 from tests.bench.takeover.measure import BenchError, cpu_s
 from tests.strongswan import real_charon

@@ -9,8 +9,8 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import STAYS, Redirect, local_endpoint
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.failover.redirect import STAYS, Redirect, local_endpoint
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, seal_message
 from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec
 
-from gossipsa.calls.told_addresses import ToldAddresses
+from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.identifiers import BootId, GatewayName, Holder, IpAddress
 from tests.takeover.test_conflict import ME, AllLive, Owner
 

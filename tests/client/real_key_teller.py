@@ -9,8 +9,8 @@ import trio
 
 from gossipsa.client.key_teller import HIDDEN, KeyTeller, start_key_teller
 from gossipsa.client.privileges import keep_capabilities
+from gossipsa.core.model.ticket_datagrams import channel_key
 from gossipsa.errors import KernelError
-from gossipsa.tickets.datagrams import channel_key
 
 _GCM, _CBC, _HMAC = (bytes(range(first, first + count)) for first, count in ((1, 20), (50, 32), (90, 32)))
 _SA = "ip xfrm state add src {source} dst {gateway} proto esp spi {spi} mode tunnel reqid 1"

@@ -7,7 +7,7 @@ import pytest
 
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
 from gossipsa.client.door_keeper import KNOCK_INTERVAL_NS, DoorKeeper, may_be_gateway
-from gossipsa.doors.knock import Knock, decode_knock, encode_answer
+from gossipsa.core.model.knock import Knock, decode_knock, encode_answer
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 

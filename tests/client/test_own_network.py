@@ -6,6 +6,7 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
+from gossipsa.backends.kernel.host_addresses import HostAddress
 from gossipsa.client.own_network import (
     address_towards_others,
     default_interface,
@@ -13,7 +14,6 @@ from gossipsa.client.own_network import (
     with_present_addresses,
 )
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.kernel.host_addresses import HostAddress
 from tests.client.test_door_keeper import WORK
 
 ROUTES_4 = """\

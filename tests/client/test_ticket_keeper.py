@@ -9,10 +9,8 @@ from gossipsa.client.connection import Connection
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.outgoing import Outgoing
 from gossipsa.client.ticket_keeper import TicketStatus
-from gossipsa.doors.knock import Knock, decode_knock
-from gossipsa.identifiers import Endpoint, GatewayName, Secret
-from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.tickets.datagrams import (
+from gossipsa.core.model.knock import Knock, decode_knock
+from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
     Fetch,
     Issued,
@@ -31,6 +29,8 @@ from gossipsa.tickets.datagrams import (
     peek_datagram,
     seal,
 )
+from gossipsa.identifiers import Endpoint, GatewayName, Secret
+from gossipsa.ipsec.security_association import IkeSpis
 
 _S = 1_000_000_000
 LOCAL = Endpoint(ip_address("192.168.1.20"), 4500)

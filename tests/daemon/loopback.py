@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 
 import trio
 
-from gossipsa.core.inputs import Input
+from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.stream_listener import open_listener
 from gossipsa.daemon.udp import open_udp
 from gossipsa.identifiers import Endpoint

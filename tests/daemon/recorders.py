@@ -11,21 +11,15 @@ from typing import Any
 import msgspec
 import trio
 
-from gossipsa.core.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient, Report
-from gossipsa.core.inputs import Input
-from gossipsa.daemon.backends import Backends
-from gossipsa.daemon.client_installer import ClientInstaller
-from gossipsa.daemon.client_keeper import ClientKeeper
-from gossipsa.daemon.client_parts import inbound_id, outbound_id
-from gossipsa.daemon.ike_daemon import ActivateClient as IkeActivation
-from gossipsa.daemon.ike_daemon import Answer as IkeAnswer
-from gossipsa.daemon.ike_daemon import ExpectRequest, ImportClient
-from gossipsa.daemon.number_keeper import NumberKeeper
-from gossipsa.errors import ClientNotHeldError, IkeDaemonError, KernelError
-from gossipsa.identifiers import CLIENT_ID_BYTES, BootId, ClientId, Endpoint, Epoch, IpAddress
-from gossipsa.ipsec.security_association import ClientState
-from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.kernel.backend import (
+from gossipsa.backends.ike_daemon import ActivateClient as IkeActivation
+from gossipsa.backends.ike_daemon import Answer as IkeAnswer
+from gossipsa.backends.ike_daemon import ExpectRequest, ImportClient
+from gossipsa.backends.install.backends import Backends
+from gossipsa.backends.install.client_installer import ClientInstaller
+from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.client_parts import inbound_id, outbound_id
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.kernel.backend import (
     Answer,
     ClientRoute,
     Destination,
@@ -38,8 +32,14 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.kernel.direct_install import DirectInstall
-from gossipsa.kernel.memory_sad import MemorySad
+from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.backends.kernel.memory_sad import MemorySad
+from gossipsa.core.model.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient, Report
+from gossipsa.core.model.inputs import Input
+from gossipsa.errors import ClientNotHeldError, IkeDaemonError, KernelError
+from gossipsa.identifiers import CLIENT_ID_BYTES, BootId, ClientId, Endpoint, Epoch, IpAddress
+from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.client_states import make_client_state
 
 EPOCH = Epoch(7, BootId(b"b" * 16))

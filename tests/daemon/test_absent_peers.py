@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from gossipsa.cli import main
-from gossipsa.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from tests.daemon.test_mesh_questions import CLIENTS, four_gateways
 from tests.daemon.test_three_gateways import _power_up, until
 

@@ -1,6 +1,6 @@
 import trio
 
-from gossipsa.daemon.batches import AT_ONCE_MAX, batches
+from gossipsa.backends.batches import AT_ONCE_MAX, batches
 
 
 async def test_what_waits_comes_together_and_in_its_order() -> None:

@@ -4,8 +4,8 @@ from ipaddress import IPv4Address
 
 import msgspec
 
-from gossipsa.core.effects import CheckClients
-from gossipsa.daemon.client_checker import ClientChecker
+from gossipsa.backends.install.client_checker import ClientChecker
+from gossipsa.core.model.effects import CheckClients
 from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.daemon.recorders import Bench, make_client

@@ -8,14 +8,25 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.core.effects import RouteClient, UnblockClient
-from gossipsa.core.inputs import ClientActivated, ClientFailed, ClientInstalled, ClientRemoved, RouteInherited
-from gossipsa.daemon.client_installer import RouteAnew
-from gossipsa.daemon.client_parts import UnblockableError, outbound_blocks, outbound_id, traffic_pairs
+from gossipsa.backends.install.client_installer import RouteAnew
+from gossipsa.backends.install.client_parts import (
+    UnblockableError,
+    outbound_blocks,
+    outbound_id,
+    traffic_pairs,
+)
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.model.effects import RouteClient, UnblockClient
+from gossipsa.core.model.inputs import (
+    ClientActivated,
+    ClientFailed,
+    ClientInstalled,
+    ClientRemoved,
+    RouteInherited,
+)
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.kernel.memory_sad import Operation
 from tests.client_states import after_a_rekey
 from tests.daemon.recorders import (
     EPOCH,

@@ -7,16 +7,16 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from gossipsa.core.effects import AdoptClients, ExpectRequest, Report, RestoreClient
-from gossipsa.core.inputs import ClientFailed, ClientLost, ClientRestored, ClientsAdopted
-from gossipsa.daemon.client_keeper import SENT_MARGIN
-from gossipsa.daemon.client_parts import outbound_id
-from gossipsa.daemon.ike_daemon import ImportClient
-from gossipsa.daemon.packet_limits import CREATOR_LAST
+from gossipsa.backends.ike_daemon import ImportClient
+from gossipsa.backends.install.client_keeper import SENT_MARGIN
+from gossipsa.backends.install.client_parts import outbound_id
+from gossipsa.backends.install.packet_limits import CREATOR_LAST
+from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.model.effects import AdoptClients, ExpectRequest, Report, RestoreClient
+from gossipsa.core.model.inputs import ClientFailed, ClientLost, ClientRestored, ClientsAdopted
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import SetNumbers, SetPacketLimit
-from gossipsa.kernel.memory_sad import Operation
 from tests.daemon.recorders import EPOCH, FIRST, LAST, Bench, activate_of, install_of
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.config import load_configuration
+from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.configuration_changes import changed_settings
 
 BEFORE = """

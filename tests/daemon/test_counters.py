@@ -4,20 +4,20 @@ import errno
 
 import msgspec
 
-from gossipsa.daemon.client_parts import outbound_id
-from gossipsa.daemon.counters import CounterReader
-from gossipsa.daemon.counts import Count, Counts
-from gossipsa.daemon.packet_limits import CREATOR_LAST
-from gossipsa.errors import KernelError
-from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import (
+from gossipsa.backends.install.client_parts import outbound_id
+from gossipsa.backends.install.packet_limits import CREATOR_LAST
+from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     KernelSa,
     PacketLimitReached,
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.daemon.counters import CounterReader
+from gossipsa.daemon.counts import Count, Counts
+from gossipsa.errors import KernelError
+from gossipsa.ipsec.security_association import ClientState
 from tests.daemon.recorders import FIRST, Bench, activate_of, install_of
 
 NEAR = 2**28

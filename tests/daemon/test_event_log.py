@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.config import LogConfiguration
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
+from gossipsa.daemon.config import LogConfiguration
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.event_levels import level_of
 from gossipsa.daemon.event_log import EventLog, EventLogHandler

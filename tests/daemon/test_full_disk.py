@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.daemon.admin_client import DaemonUnreachableError, ask_daemon
 

@@ -6,20 +6,20 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.core.effects import SendIke
-from gossipsa.core.inputs import IkeReceived
+from gossipsa.backends.kernel.backend import IkeDatagram
+from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import IkeReceived
+from gossipsa.core.model.knock import Knock, encode_knock
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
-from gossipsa.doors.knock import Knock, encode_knock
-from gossipsa.doors.open_doors import Knocked
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import Header, encode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.kernel.backend import IkeDatagram
 from tests.daemon.loopback import input_channel
 from tests.daemon.recorders import RecordingKernel
 

@@ -6,7 +6,7 @@ from random import Random
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.core.inputs import IkeProbeAnswered, Input
+from gossipsa.core.model.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.ike_probe import ANSWER_WAIT_NS, IkeProber
 from gossipsa.identifiers import GatewayName, IpAddress

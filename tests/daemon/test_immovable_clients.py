@@ -8,12 +8,12 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 import trio
-
 from examples.demo.client_states import invent_client
+
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.replication.obstacles import Obstacle
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
 EVERYTHING = TrafficSelector(

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.core.effects import AdoptClients, RemoveClient, RouteClient
-from gossipsa.core.inputs import ClientInstalled, ClientRemoved, ClientsAdopted, Input
+from gossipsa.backends.install.client_checker import ClientChecker
+from gossipsa.core.model.effects import AdoptClients, RemoveClient, RouteClient
+from gossipsa.core.model.inputs import ClientInstalled, ClientRemoved, ClientsAdopted, Input
 from gossipsa.daemon.batch_size import FIRST
-from gossipsa.daemon.client_checker import ClientChecker
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.installer import CLIENT_EFFECTS, ClientEffect, ClientOrder, Installer, Part
 from gossipsa.identifiers import ClientId

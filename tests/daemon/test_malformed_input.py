@@ -26,10 +26,10 @@ from hypothesis import strategies as st
 
 from gossipsa.cli import main
 from gossipsa.cli.asking import ask
+from gossipsa.cli.web.watch import MeshWatch
+from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.daemon.admin_client import ask_daemon
 from gossipsa.daemon.mesh_questions import MeshQuestions
-from gossipsa.mesh.questions import AskGateway
-from gossipsa.page.watch import MeshWatch
 from gossipsa.wire.codec import encode
 from tests.daemon.recorders import make_client
 from tests.daemon.test_three_gateways import Mesh, running_mesh, until

@@ -5,7 +5,7 @@ from functools import partial
 import trio
 from trio.testing import MockClock
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.mesh_watch import watch_mesh
 
 

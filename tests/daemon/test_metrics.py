@@ -13,14 +13,14 @@ import trio
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 
 import gossipsa
+from gossipsa.backends.kernel.memory import MemoryKernelCounters
+from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
+from gossipsa.backends.strongswan.client_table import Neglected
 from gossipsa.daemon.counts import Count
 from gossipsa.daemon.metric_texts import RENAMED, TEXTS
 from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
-from gossipsa.kernel.memory import MemoryKernelCounters
-from gossipsa.kernel.xfrm.counters import XfrmCounters
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
-from gossipsa.strongswan.client_table import Neglected
 from tests.daemon.loopback import unused_endpoint
 from tools.reference.metrics_page import all_families
 

@@ -8,17 +8,17 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import Redirect
-from gossipsa.core.settings import TakeoverSettings
-from gossipsa.daemon.client_parts import client_routes, inbound_id, outbound_id
+from gossipsa.backends.install.client_parts import client_routes, inbound_id, outbound_id
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.registry import NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import MOBILITY_HEADER, ClientState, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.kernel.backend import SaId
-from gossipsa.kernel.client_sas import client_sas
 from tests.client_states import make_client_state
 
 HOME_AGENT = IPv6Address("2001:db8:9::101")

@@ -10,7 +10,7 @@ import sys
 import pytest
 import trio
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
 from gossipsa.identifiers import GatewayName

@@ -5,11 +5,11 @@ import errno
 import msgspec
 import pytest
 
-from gossipsa.core.effects import CloseWindow, MoveNumbers, OutboundNumbers, RekeyChild
-from gossipsa.daemon.client_parts import inbound_id
+from gossipsa.backends.install.client_parts import inbound_id
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.model.effects import CloseWindow, MoveNumbers, OutboundNumbers, RekeyChild
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-from gossipsa.kernel.memory_sad import Operation
 from tests.daemon.recorders import FIRST, LAST, Bench, activate_of, install_of
 
 NEXT = LAST + 1 + 7 * 2**20

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 import pytest
 
-from gossipsa.daemon.replay_windows import close_windows
+from gossipsa.backends.install.replay_windows import close_windows
+from gossipsa.backends.kernel.backend import Answer, KernelSa, SaId, SetNumbers
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.kernel.memory_sad import InboundDrop, Opened
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.esp import EspKeys, seal_esp
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import Answer, KernelSa, SaId, SetNumbers
-from gossipsa.kernel.client_sas import client_sas
-from gossipsa.kernel.memory_sad import InboundDrop, Opened
 from tests.daemon.recorders import Bench
 
 WINDOW = 64

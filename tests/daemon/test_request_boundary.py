@@ -17,7 +17,7 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.admin import AdminRequests
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.metrics_server import serve_metrics

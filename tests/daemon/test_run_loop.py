@@ -8,8 +8,8 @@ import pytest
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from gossipsa.core.effects import Effect, Report
-from gossipsa.core.inputs import (
+from gossipsa.core.model.effects import Effect, Report
+from gossipsa.core.model.inputs import (
     CountersRead,
     DatagramReceived,
     FrameReceived,

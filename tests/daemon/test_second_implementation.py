@@ -11,10 +11,10 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import trio
-
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+
+from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
 from gossipsa.daemon.admin_client import ask_daemon
-from gossipsa.kernel.memory import MemoryKernelSettings, open_memory_kernel
 from tests.daemon.awaited_lines import AwaitedLines
 from tests.daemon.test_three_gateways import Host
 

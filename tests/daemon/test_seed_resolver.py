@@ -15,15 +15,15 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa.config import Configuration, load_configuration
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import Input, SeedsChanged
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import Input, SeedsChanged
+from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor.seed_checks import check_seed_names
+from gossipsa.daemon.seed_lookup import SeedLookupError, look_up_seed, system_resolver
 from gossipsa.daemon.seed_resolver import SeedResolver
-from gossipsa.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.diagnosis.examination import Finding, NotChecked
-from gossipsa.diagnosis.seed_checks import check_seed_names
+from gossipsa.examination import Finding, NotChecked
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.seed_lookup import SeedLookupError, look_up_seed, system_resolver
 from gossipsa.seeds import SeedName
 from tests.daemon.loopback import unused_endpoint
 from tests.daemon.test_process import Supervisor, change, events, reload, running, until

@@ -10,8 +10,8 @@ from ipaddress import IPv4Address
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from gossipsa.calls.redirect import SendRedirect
-from gossipsa.core.effects import Report
+from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.model.effects import Report
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.event_levels import level_of
 from gossipsa.daemon.ike_messages import IkeMessages

@@ -6,12 +6,15 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.core.effects import RememberCalledOwners, RememberMembers, RememberPins, RememberTrust, Report
-from gossipsa.core.inputs import DrainRequested
-from gossipsa.daemon.state_keeper import StateKeeper
-from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
-from gossipsa.state_files import (
+from gossipsa.core.model.effects import (
+    RememberCalledOwners,
+    RememberMembers,
+    RememberPins,
+    RememberTrust,
+    Report,
+)
+from gossipsa.core.model.inputs import DrainRequested
+from gossipsa.daemon.state_files import (
     CALLED_FILE,
     DRAINED_FILE,
     MEMBERS_FILE,
@@ -23,6 +26,9 @@ from gossipsa.state_files import (
     read_members,
     read_pins,
 )
+from gossipsa.daemon.state_keeper import StateKeeper
+from gossipsa.errors import ConfigurationError
+from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from tests.authorities import AUTHORITY, NOW_S, TRUST

@@ -10,8 +10,8 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import FrameReceived, Input
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import FrameReceived, Input
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.framing import encode_frame
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener

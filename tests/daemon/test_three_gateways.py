@@ -12,13 +12,14 @@ from pathlib import Path
 from typing import Any
 
 import trio
-
 from examples.demo.client import Client
 from examples.demo.client_states import invent_client
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from examples.demo.traffic import ClientSockets, exchange_packets
-from gossipsa.config import load_configuration
+
+from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.line_writer import LineWriter
@@ -26,7 +27,6 @@ from gossipsa.daemon.main import open_ike_daemon
 from gossipsa.daemon.service import open_service
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.wire.codec import encode
 
 CLIENTS = 6

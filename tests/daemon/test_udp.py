@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 import trio
 
-from gossipsa.core.inputs import DatagramReceived
+from gossipsa.core.model.inputs import DatagramReceived
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.udp import MeshSocket, endpoint_of, family_of, open_udp, socket_address
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams

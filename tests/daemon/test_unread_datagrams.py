@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.inputs import DatagramReceived
+from gossipsa.core.model.inputs import DatagramReceived
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.unread_datagrams import WORTH_READING_NS, UnreadDatagrams
 from gossipsa.identifiers import Endpoint

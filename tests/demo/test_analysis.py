@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.demo.analysis import FailureKind, Run, Silence, Spread, judge, longest_silence, spread
-from gossipsa.demo.observation import ClientObservation, Move, PacketSeen
+from gossipsa.cli.demo.analysis import FailureKind, Run, Silence, Spread, judge, longest_silence, spread
+from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.identifiers import Endpoint
 
 MS = 1_000_000

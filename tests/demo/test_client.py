@@ -10,10 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.demo.client import Client
-from gossipsa.demo.client_states import ESP_SUITES, invent_client
-from gossipsa.demo.inner_packet import build_inner_packet, inner_header, number_in
-from gossipsa.demo.observation import Move
+from gossipsa.backends.kernel.backend import SetNumbers
+from gossipsa.backends.kernel.direct_install import client_sas
+from gossipsa.backends.kernel.memory_sad import MemorySad, Opened
+from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.client_states import ESP_SUITES, invent_client
+from gossipsa.cli.demo.inner_packet import build_inner_packet, inner_header, number_in
+from gossipsa.cli.demo.observation import Move
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.keymat import IkeKeys, derive_ike_keys
@@ -27,9 +30,6 @@ from gossipsa.ikev2.notify import (
 )
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.kernel.backend import SetNumbers
-from gossipsa.kernel.direct_install import client_sas
-from gossipsa.kernel.memory_sad import MemorySad, Opened
 
 ALPHA = Endpoint(IPv4Address("127.77.0.1"), 4500)
 BRAVO = Endpoint(IPv4Address("127.77.0.2"), 4500)

@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from examples.demo.__main__ import main
-from gossipsa.demo.run import DemoOptions, run_demo
+from gossipsa.cli.demo.run import DemoOptions, run_demo
 
 
 async def test_clients_of_a_killed_gateway_fail_over(tmp_path: Path) -> None:

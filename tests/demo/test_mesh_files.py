@@ -7,8 +7,8 @@ import stat
 import time
 from pathlib import Path
 
-from gossipsa.config import load_configuration
-from gossipsa.demo.mesh_files import CLIENTS_MAX, GATEWAYS_MAX, LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.mesh_files import CLIENTS_MAX, GATEWAYS_MAX, LoopbackAddresses, write_mesh
+from gossipsa.daemon.config import load_configuration
 
 
 def test_every_gateway_reads_its_configuration_and_admits_all_others(tmp_path: Path) -> None:

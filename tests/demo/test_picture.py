@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.demo.analysis import Run
-from gossipsa.demo.observation import ClientObservation, Move, PacketSeen
-from gossipsa.demo.palette import colours_of
-from gossipsa.demo.picture import Legend, Service, draw_picture, services_of
-from gossipsa.demo.timeline import TimelineEntry
+from gossipsa.cli.demo.analysis import Run
+from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
+from gossipsa.cli.demo.palette import colours_of
+from gossipsa.cli.demo.picture import Legend, Service, draw_picture, services_of
+from gossipsa.cli.demo.timeline import TimelineEntry
 from gossipsa.identifiers import Endpoint
 
 ALPHA = Endpoint(IPv4Address("127.77.0.1"), 4500)

@@ -6,10 +6,10 @@ from io import StringIO
 
 from rich.console import Console, RenderableType
 
-from gossipsa.demo.analysis import Failure, FailureKind, Silence, Verdict
-from gossipsa.demo.report import report, summary_of
-from gossipsa.demo.screen import ClientCell, GatewayRow, ScreenState, render
-from gossipsa.demo.timeline import TimelineEntry
+from gossipsa.cli.demo.analysis import Failure, FailureKind, Silence, Verdict
+from gossipsa.cli.demo.report import report, summary_of
+from gossipsa.cli.demo.screen import ClientCell, GatewayRow, ScreenState, render
+from gossipsa.cli.demo.timeline import TimelineEntry
 
 MS = 1_000_000
 TIMELINE = (TimelineEntry(after_kill_ns=0, text="alpha is killed with SIGKILL"),)

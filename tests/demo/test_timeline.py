@@ -8,12 +8,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from gossipsa.cli.demo.analysis import Run
+from gossipsa.cli.demo.happenings import EventFiles
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
+from gossipsa.cli.demo.timeline import client_timeline, reported_timeline
 from gossipsa.daemon.event_log import EventLine
-from gossipsa.demo.analysis import Run
-from gossipsa.demo.happenings import EventFiles
-from gossipsa.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from gossipsa.demo.observation import ClientObservation, Move, PacketSeen
-from gossipsa.demo.timeline import client_timeline, reported_timeline
 from gossipsa.identifiers import Endpoint
 
 ALPHA = Endpoint(IPv4Address("127.77.0.1"), 4500)

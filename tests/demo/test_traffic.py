@@ -8,12 +8,12 @@ from itertools import count
 
 import trio
 
-from gossipsa.demo.client import Client
-from gossipsa.demo.client_states import invent_client
-from gossipsa.demo.traffic import ClientSockets, exchange_packets
+from gossipsa.backends.kernel.direct_install import client_sas
+from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
+from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.client_states import invent_client
+from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.identifiers import Endpoint
-from gossipsa.kernel.direct_install import client_sas
-from gossipsa.kernel.memory import MemoryKernelSettings, open_memory_kernel
 
 LOOPBACK = IPv4Address("127.0.0.1")
 CLIENTS = 4

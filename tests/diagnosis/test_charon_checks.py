@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.diagnosis.charon_checks import check_charon
-from gossipsa.diagnosis.charon_facts import Certificate, CharonFacts, ConnectionFacts, find_charon
-from gossipsa.diagnosis.examination import Check, Finding
-from gossipsa.strongswan.configuration_file import read_settings
-from gossipsa.strongswan.sa_listing import ListedChild, ListedConnection
-from gossipsa.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.daemon.doctor.charon_checks import check_charon
+from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts, find_charon
+from gossipsa.examination import Check, Finding
 from tests.diagnosis.local_charon import needs_charon, running_charon
 
 NOW = datetime(2027, 1, 1)

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.diagnosis.charon_facts import find_charon
-from gossipsa.strongswan import configuration_file
-from gossipsa.strongswan.charon_configuration import Source, read_charon_configuration
-from gossipsa.strongswan.pool_listing import list_pools
+from gossipsa.backends.strongswan import configuration_file
+from gossipsa.backends.strongswan.charon_configuration import Source, read_charon_configuration
+from gossipsa.backends.strongswan.pool_listing import list_pools
+from gossipsa.daemon.doctor.charon_facts import find_charon
 from tests.diagnosis.local_charon import CHARON, needs_charon, running_charon, running_starter
 
 IPSEC_CONF = """config setup

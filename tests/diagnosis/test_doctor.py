@@ -11,9 +11,9 @@ import pytest
 import trio
 
 from gossipsa.cli.commands import EXIT_FAILED, main
-from gossipsa.demo.mesh_authority import MeshAuthority
-from gossipsa.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.health.summary import assess
+from gossipsa.cli.demo.mesh_authority import MeshAuthority
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.daemon.health.summary import assess
 from gossipsa.status import GatewayStatus
 from tests.daemon.test_three_gateways import _power_up, until
 

@@ -16,15 +16,15 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from gossipsa.config import Configuration, load_configuration
-from gossipsa.diagnosis import host_facts
-from gossipsa.diagnosis.charon_checks import check_charon
-from gossipsa.diagnosis.charon_facts import CharonFacts
-from gossipsa.diagnosis.examination import OF_GATEWAY, Check, Examination
-from gossipsa.diagnosis.examine import examine
-from gossipsa.diagnosis.keepalived_checks import check_keepalived
-from gossipsa.host_setup.keepalived import Keepalived, VrrpAddress
-from gossipsa.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor import host_facts
+from gossipsa.daemon.doctor.charon_checks import check_charon
+from gossipsa.daemon.doctor.charon_facts import CharonFacts
+from gossipsa.daemon.doctor.examine import examine
+from gossipsa.daemon.doctor.keepalived import Keepalived, VrrpAddress
+from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
+from gossipsa.examination import OF_GATEWAY, Check, Examination
 from tests.diagnosis.local_charon import needs_charon, running_charon, running_starter
 
 ROAD_WARRIORS = """conn clients
@@ -53,8 +53,8 @@ secrets { ike { secret = test } }
 """
 _EXAMINE = """
 import sys, msgspec, pathlib
-from gossipsa.config import load_configuration
-from gossipsa.diagnosis.examine import examine
+from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.doctor.examine import examine
 found = examine(load_configuration(pathlib.Path(sys.argv[1])), is_running=sys.argv[2] == "True")
 print(msgspec.json.encode(found).decode())
 """

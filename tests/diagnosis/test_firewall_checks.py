@@ -16,9 +16,9 @@ pytestmark = pytest.mark.skipif(
 )
 
 _CHECK = """
-from gossipsa.diagnosis.examination import GatewayDigest
-from gossipsa.diagnosis.firewall_checks import check_firewall
-from gossipsa.diagnosis.firewall_rules import list_firewall
+from gossipsa.examination import GatewayDigest
+from gossipsa.daemon.doctor.firewall_checks import check_firewall
+from gossipsa.daemon.doctor.firewall_rules import list_firewall
 hooks, failures = list_firewall()
 assert not failures, failures
 pools = {"a": "10.10.1.1-10.10.1.254", "b": "10.10.2.0/24"}

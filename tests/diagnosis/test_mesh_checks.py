@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.diagnosis.examination import ConnectionDigest, GatewayDigest
-from gossipsa.diagnosis.mesh_checks import check_mesh, check_paths, compare
+from gossipsa.daemon.doctor.mesh_checks import check_mesh, check_paths, compare
+from gossipsa.examination import ConnectionDigest, GatewayDigest
 from gossipsa.status import ClientStatus, GatewayStatus, Happening, IdentityStatus, MemberStatus
 
 DAY_S = 86_400

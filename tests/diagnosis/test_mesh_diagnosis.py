@@ -7,16 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.cli.doctor import render
-from gossipsa.diagnosis.comparison import compare
-from gossipsa.diagnosis.examination import (
-    OF_GATEWAY,
-    Check,
-    ConnectionDigest,
-    Examination,
-    not_checked,
-    problem,
-)
-from gossipsa.diagnosis.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
+from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
+from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
 from gossipsa.status import ClientStatus, GatewayStatus
 from tests.diagnosis.test_mesh_checks import ALIVE, DIGEST, SALES, STATUS
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.diagnosis.charon_checks import check_routes
-from gossipsa.diagnosis.charon_facts import Pool
-from gossipsa.diagnosis.interfaces import without_route
+from gossipsa.daemon.doctor.charon_checks import check_routes
+from gossipsa.daemon.doctor.charon_facts import Pool
+from gossipsa.daemon.doctor.interfaces import without_route
 
 _INSIDE = "GOSSIPSA_ROUTE_TEST"
 _ROUTED, _UNROUTED, _FORBIDDEN, _UNROUTED_6 = map(

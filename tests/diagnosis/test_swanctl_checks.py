@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.diagnosis.swanctl_checks import check_children
-from gossipsa.strongswan.configuration_file import find_swanctl_file, read_settings
+from gossipsa.backends.strongswan.configuration_file import find_swanctl_file, read_settings
+from gossipsa.daemon.doctor.swanctl_checks import check_children
 
 _CHILD = "connections {{ branch.example {{ children {{ net {{ {settings} }} }} }} }}"
 

@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.doors.knock import (
+from gossipsa.core.model.knock import (
     GATEWAYS_MAX,
     Knock,
     decode_answer,

@@ -8,10 +8,10 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.effects import ActivateClient, Effect, SendIke
-from gossipsa.core.inputs import ClientChanged
-from gossipsa.doors.knock import Knock, decode_answer
-from gossipsa.doors.open_doors import DOORS_MAX, OPEN_NS, Knocked
+from gossipsa.core.failover.open_doors import DOORS_MAX, OPEN_NS, Knocked
+from gossipsa.core.model.effects import ActivateClient, Effect, SendIke
+from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.knock import Knock, decode_answer
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis

@@ -13,7 +13,7 @@ from gossipsa.client.connection import Connection
 from gossipsa.client.door_keeper import Answer, DoorKeeper
 from gossipsa.client.report import ClientReport, ConnectionReport, read_report
 from gossipsa.client.settings import load_client_settings
-from gossipsa.doors.knock import Knock, decode_answer, decode_knock, encode_answer, encode_knock
+from gossipsa.core.model.knock import Knock, decode_answer, decode_knock, encode_answer, encode_knock
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import MESSAGE_BYTES_MAX

@@ -11,46 +11,29 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 
-from gossipsa.address_means.client_packets import decode_client_packet
-from gossipsa.cli.authority_key_file import read_authority_key, write_authority_key
-from gossipsa.config import load_configuration
-from gossipsa.config_table import parse_endpoint
-from gossipsa.daemon import admin, admin_client
-from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
-from gossipsa.kernel.xfrm.expiry import decode_expire
-from gossipsa.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
-from gossipsa.kernel.xfrm.policies import decode_own_policy, decode_policy_record
-from gossipsa.kernel.xfrm.routes import (
+from gossipsa.backends.addresses.client_packets import decode_client_packet
+from gossipsa.backends.kernel.xfrm.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
+from gossipsa.backends.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
+from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
+from gossipsa.backends.kernel.xfrm.routes import (
     decode_attached_network,
     decode_default_interface,
     decode_next_hop,
     decode_own_route,
 )
-from gossipsa.kernel.xfrm.sa_record import decode_kernel_sa, decode_mark, decode_sa_record, decode_usersa_info
-from gossipsa.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.kernel.xfrm.udp_header import read_datagram
-from gossipsa.key_files import (
-    read_gateway_keys,
-    read_identity,
-    read_private_file,
-    read_trust_list,
-    trust_list_text,
+from gossipsa.backends.kernel.xfrm.sa_record import (
+    decode_kernel_sa,
+    decode_mark,
+    decode_sa_record,
+    decode_usersa_info,
 )
-from gossipsa.page.server import decode_wish
-from gossipsa.seeds import parse_seed
-from gossipsa.state_files import (
-    CALLED_FILE,
-    MEMBERS_FILE,
-    PINNED_FILE,
-    read_called_owners,
-    read_members,
-    read_pins,
-)
-from gossipsa.strongswan.client_table import ClientTable
-from gossipsa.strongswan.ha_codec import HaDecodeError, HaMessage, decode, format_of
-from gossipsa.strongswan.sa_listing import connections_in, ike_sas_in
-from gossipsa.strongswan.vici_codec import (
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
+from gossipsa.backends.kernel.xfrm.udp_header import read_datagram
+from gossipsa.backends.strongswan.client_table import ClientTable
+from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, decode, format_of
+from gossipsa.backends.strongswan.sa_listing import connections_in, ike_sas_in
+from gossipsa.backends.strongswan.vici_codec import (
     PACKET_BYTES_MAX,
     PacketType,
     ViciDecodeError,
@@ -60,6 +43,28 @@ from gossipsa.strongswan.vici_codec import (
     encode_message,
     encode_packet,
 )
+from gossipsa.cli.authority_key_file import read_authority_key, write_authority_key
+from gossipsa.cli.web.server import decode_wish
+from gossipsa.config_table import parse_endpoint
+from gossipsa.daemon import admin, admin_client
+from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.state_files import (
+    CALLED_FILE,
+    MEMBERS_FILE,
+    PINNED_FILE,
+    read_called_owners,
+    read_members,
+    read_pins,
+)
+from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
+from gossipsa.key_files import (
+    read_gateway_keys,
+    read_identity,
+    read_private_file,
+    read_trust_list,
+    trust_list_text,
+)
+from gossipsa.seeds import parse_seed
 from gossipsa.wire.codec import encode
 from gossipsa.wire.text_form import TextKind, to_text
 from tests.authorities import TRUST, identity_of

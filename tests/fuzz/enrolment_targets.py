@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
+from gossipsa.backends.strongswan.configuration_file import (
+    parse_statements,
+    read_settings,
+    read_settings_file,
+)
+from gossipsa.backends.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
 from gossipsa.config_table import read_toml
+from gossipsa.daemon.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import identity_text, read_identities, read_text
-from gossipsa.state_files import IDENTITIES_FILE, read_renewed
-from gossipsa.strongswan.configuration_file import parse_statements, read_settings, read_settings_file
-from gossipsa.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import GatewayRequest, JoinToken, decode_gateway_request, decode_token
 from gossipsa.wire.identity import make_request

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from functools import partial
 from socket import AF_INET
 
-from gossipsa.guards.formats import decode_answer, decode_saved
-from gossipsa.kernel.xfrm.netlink import NetlinkFormatError
-from gossipsa.kernel.xfrm.routing_messages import decode_route, decode_rule
+from gossipsa.backends.guards.formats import decode_answer, decode_saved
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError
+from gossipsa.backends.kernel.xfrm.routing_messages import decode_route, decode_rule
 from tests.fuzz.target import Syntax, Target, name_of
 
 _BYTES_MAX = 4096

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
+from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.stray_clients import StrayClients
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
@@ -25,8 +27,6 @@ from gossipsa.ipsec.traffic_selector import (
     encode_traffic_selectors,
 )
 from gossipsa.ipsec.transforms import EncryptionTransform
-from gossipsa.message_ids.windows import IkeWindows
-from gossipsa.moves.stray_clients import StrayClients
 from tests.client_states import make_child
 from tests.fuzz.target import Target, name_of
 from tests.message_ids.test_expected_requests import EXPECTED, Taker, request

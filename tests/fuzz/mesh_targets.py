@@ -11,26 +11,26 @@ from random import Random
 from typing import Any
 
 import gossipsa
-from gossipsa.core.effects import SendDatagram, SendFrame
-from gossipsa.core.inputs import DatagramReceived, FrameReceived
-from gossipsa.daemon.framing import FrameError, FrameReader, encode_frame
-from gossipsa.errors import PeerError
-from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.mesh.first_contact import FirstContact
-from gossipsa.mesh.introductions import Introductions
-from gossipsa.mesh.mesh_message import MESSAGE_DECODER
-from gossipsa.mesh.mesh_port import MeshPort
-from gossipsa.mesh.message_codec import read_message
-from gossipsa.mesh.trust_keeper import TrustKeeper
-from gossipsa.replication.iblt import CELL, Cells
-from gossipsa.replication.messages import CELLS_MAX
-from gossipsa.swim.coordinates import (
+from gossipsa.core.first_contact import FirstContact
+from gossipsa.core.mesh.introductions import Introductions
+from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
+from gossipsa.core.mesh.mesh_port import MeshPort
+from gossipsa.core.mesh.message_codec import read_message
+from gossipsa.core.mesh.trust_keeper import TrustKeeper
+from gossipsa.core.model.effects import SendDatagram, SendFrame
+from gossipsa.core.model.inputs import DatagramReceived, FrameReceived
+from gossipsa.core.model.replication_messages import CELLS_MAX
+from gossipsa.core.replication.iblt import CELL, Cells
+from gossipsa.core.swim.coordinates import (
     COORDINATE_BYTES,
     CoordinateMap,
     CoordinateRefusedError,
     Vivaldi,
     decode_coordinate,
 )
+from gossipsa.daemon.framing import FrameError, FrameReader, encode_frame
+from gossipsa.errors import PeerError
+from gossipsa.identifiers import BootId, Endpoint, GatewayName
 from gossipsa.wire import noise
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 from gossipsa.wire.conversation import Session

@@ -39,19 +39,19 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
-    "gossipsa.diagnosis.charon_facts:read_charon": "reads by the VICI codec, which has targets",
+    "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",
     "gossipsa.cli.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.wire.handshake:Cipher.open": "a protocol: its classes have targets, as those below",
     "gossipsa.wire.handshake:Handshake.open_hello": "a protocol",
     "gossipsa.wire.handshake:HeardHello.answer": "a protocol",
     "gossipsa.wire.handshake:PendingHello.accept": "a protocol",
     "gossipsa.ipsec.cipher_suite:CipherSuite.open": "opens what IKE and ESP targets seal; decodes nothing",
-    "gossipsa.kernel.memory_sad:MemorySad.open_inbound": "looks an SA up; ESP targets open the packet",
-    "gossipsa.kernel.xfrm.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
-    "gossipsa.kernel.xfrm.uapi:StructField.decode_from": "used by tests to read back what was encoded",
-    "gossipsa.kernel.xfrm.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
-    "gossipsa.kernel.xfrm.uapi:_AlgorithmField.decode_from": "used by tests to read back",
-    "gossipsa.addresses.paths:Paths.hear": "looks at a message as `ike-sign-of-life` does",
-    "gossipsa.calls.redirect:Redirect.hear": "opens by `open_message`, and never raises",
+    "gossipsa.backends.kernel.memory_sad:MemorySad.open_inbound": "looks an SA up; ESP targets open the packet",
+    "gossipsa.backends.kernel.xfrm.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
+    "gossipsa.backends.kernel.xfrm.uapi:StructField.decode_from": "used by tests to read back what was encoded",
+    "gossipsa.backends.kernel.xfrm.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
+    "gossipsa.backends.kernel.xfrm.uapi:_AlgorithmField.decode_from": "used by tests to read back",
+    "gossipsa.core.addresses.paths:Paths.hear": "looks at a message as `ike-sign-of-life` does",
+    "gossipsa.core.failover.redirect:Redirect.hear": "opens by `open_message`, and never raises",
 }
 """Functions that the search finds, with the reason why no target runs them."""

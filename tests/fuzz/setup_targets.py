@@ -5,12 +5,12 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator
 
+from gossipsa.cli.host_setup.plan import read_if_present
+from gossipsa.cli.host_setup.pool_plan import parse_pool
+from gossipsa.cli.host_setup.settings_edit import set_setting
+from gossipsa.cli.host_setup.toml_edit import set_key
+from gossipsa.daemon.doctor.keepalived import read_addresses
 from gossipsa.errors import ConfigurationError
-from gossipsa.host_setup.keepalived import read_addresses
-from gossipsa.host_setup.plan import read_if_present
-from gossipsa.host_setup.pool_plan import parse_pool
-from gossipsa.host_setup.settings_edit import set_setting
-from gossipsa.host_setup.toml_edit import set_key
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of
 

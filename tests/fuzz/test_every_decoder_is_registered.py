@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import gossipsa
-from gossipsa.mesh.mesh_message import MESSAGE_DECODER
+from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
 from tests.fuzz.mesh_targets import decoders
 from tests.fuzz.registry import NOT_DECODERS, all_targets
 from tests.fuzz.samples import types_in
@@ -26,11 +26,11 @@ IN_A_DECODER = {
     "config_table.py",
     "daemon/admin.py",
     "daemon/admin_client.py",
-    "demo/happenings.py",
-    "guards/formats.py",
-    "host_setup/configuration_plan.py",
-    "host_setup/toml_edit.py",
-    "page/server.py",
+    "cli/demo/happenings.py",
+    "backends/guards/formats.py",
+    "cli/host_setup/configuration_plan.py",
+    "cli/host_setup/toml_edit.py",
+    "cli/web/server.py",
     "wire/codec.py",
 }
 

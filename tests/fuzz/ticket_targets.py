@@ -9,11 +9,11 @@ from random import Random
 from gossipsa.client.connection import Connection
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.ticket_keeper import TicketKeeper
+from gossipsa.core.model import ticket_datagrams as datagrams
+from gossipsa.core.model.ticket import open_ticket
+from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX, open_clear, open_sealed, peek_datagram
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import MESSAGE_BYTES_MAX
-from gossipsa.tickets import datagrams
-from gossipsa.tickets.datagrams import TICKET_BYTES_MAX, open_clear, open_sealed, peek_datagram
-from gossipsa.tickets.ticket import open_ticket
 from tests.fuzz.target import Target, name_of
 from tests.tickets.test_datagrams import ABOUT, KEY, all_datagrams
 from tests.tickets.test_ticket import KEYS, OWNER, write

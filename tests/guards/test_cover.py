@@ -5,8 +5,8 @@ from ipaddress import collapse_addresses, ip_network
 
 import pytest
 
-from gossipsa.guards.cover import cover
-from gossipsa.kernel.prefix import prefix_of
+from gossipsa.backends.guards.cover import cover
+from gossipsa.backends.kernel.prefix import prefix_of
 
 
 def _covered(*networks: str, at_most: int) -> set[str]:

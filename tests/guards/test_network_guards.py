@@ -13,13 +13,13 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.core.effects import NoteClientNetworks, Report
+from gossipsa.backends.guards.formats import encode_answer
+from gossipsa.backends.kernel.prefix import prefix_of
+from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway, SayToGateway
+from gossipsa.core.model.effects import NoteClientNetworks, Report
 from gossipsa.daemon.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
 from gossipsa.errors import KernelError
-from gossipsa.guards.formats import encode_answer
 from gossipsa.identifiers import BootId, GatewayName, Holder, IpNetwork
-from gossipsa.kernel.prefix import prefix_of
-from gossipsa.mesh.questions import AnswerGateway, HeardFromGateway, SayToGateway
 from tests.daemon.recorders import make_client
 
 CLIENT, STATE = make_client(1)

@@ -6,14 +6,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.addresses.status import AddressStatus
 from gossipsa.cli.doctor import render
 from gossipsa.cli.status_view import render_status
 from gossipsa.core.emptying import Reason as DrainReason
+from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.metrics import metric_families, render_text
-from gossipsa.diagnosis.examination import Check, as_warnings, not_checked, problem, warning
-from gossipsa.health.summary import assess
-from gossipsa.status import GatewayStatus, Rehearsal, Unserved
+from gossipsa.examination import Check, as_warnings, not_checked, problem, warning
+from gossipsa.status import AddressStatus, GatewayStatus, Rehearsal, Unserved
 from tests.diagnosis.test_mesh_checks import ALIVE, DAY_S, NOW_S, STATUS
 from tests.diagnosis.test_mesh_diagnosis import diagnosed
 

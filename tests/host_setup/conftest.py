@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.config import Configuration, load_configuration
-from gossipsa.host_setup import keepalived
-from gossipsa.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor import keepalived
 from tests.strongswan.real_charon import CHARON, network_namespace
 from tests.test_enrolment import Operator
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.cli.host_setup.settings_edit import set_setting
+from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key
+from gossipsa.daemon.doctor.keepalived import read_addresses
 from gossipsa.errors import ConfigurationError
-from gossipsa.host_setup.keepalived import read_addresses
-from gossipsa.host_setup.settings_edit import set_setting
-from gossipsa.host_setup.toml_edit import TomlValue, set_key
 
 
 @pytest.mark.parametrize(

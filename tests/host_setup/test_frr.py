@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.diagnosis import frr
-from gossipsa.diagnosis.examination import Finding, NotChecked
-from gossipsa.diagnosis.examine import examine
+from gossipsa.daemon.doctor import frr
+from gossipsa.daemon.doctor.examine import examine
+from gossipsa.examination import Finding, NotChecked
 from tests.host_setup.conftest import Gateway
 
 BY_ROUTE = "--service-address 198.51.100.1 --address-method route"

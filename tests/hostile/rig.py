@@ -11,15 +11,30 @@ from random import Random
 
 import msgspec
 
-from gossipsa.core import inputs
-from gossipsa.core.effects import Effect, Report, SendDatagram, SendFrame
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.settings import GatewaySettings, ReplicationSettings, TakeoverSettings
+from gossipsa.core.mesh.mesh_message import (
+    MESSAGE_DECODER,
+    PROTOCOL_VERSION,
+    GatewayMetadata,
+    Gossip,
+    MeshMessage,
+)
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import Effect, Report, SendDatagram, SendFrame
+from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings, TakeoverSettings
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim.messages import (
+    Ack,
+    MemberState,
+    Message,
+    Ping,
+    StateReply,
+    SwimPacket,
+    Testimony,
+    Update,
+)
+from gossipsa.core.swim.settings import LAN
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder
-from gossipsa.mesh.mesh_message import MESSAGE_DECODER, PROTOCOL_VERSION, GatewayMetadata, Gossip, MeshMessage
-from gossipsa.swim import credentials as statements
-from gossipsa.swim.messages import Ack, MemberState, Message, Ping, StateReply, SwimPacket, Testimony, Update
-from gossipsa.swim.settings import LAN
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import Identity
 from gossipsa.wire.keyring import Keyring

@@ -8,6 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.core.model.record import PART_BYTES_MAX, ClientRecord
 from gossipsa.identifiers import BootId, GatewayName, Holder, Secret
 from gossipsa.ipsec.security_association import (
     ADDRESSES_MAX,
@@ -20,7 +21,6 @@ from gossipsa.ipsec.security_association import (
     Identity,
     SaCounters,
 )
-from gossipsa.replication.record import PART_BYTES_MAX, ClientRecord
 from gossipsa.wire.codec import SECRET_BYTES_MAX, Decoder, encode
 from tests.hostile.bounds import GENERAL, check_bounds, named_in_the_table_and_found_nowhere
 from tests.hostile.memory import containers_of

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import gossipsa
-from gossipsa.config import LogConfiguration
-from gossipsa.core.effects import Report
+from gossipsa.core.model.effects import Report
+from gossipsa.daemon.config import LogConfiguration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.line_writer import LineWriter
@@ -25,13 +25,13 @@ HOUR_NS = 3_600 * SECOND_NS
 GATEWAYS = 4
 MAY_ASK_FOR_THE_DATE = {
     "daemon/event_log.py": "lines of the log",
-    "kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
+    "backends/kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
     "cli/authority_commands.py": "which identities count",
-    "demo/mesh_authority.py": "from when to when the demo's identities are valid",
+    "cli/demo/mesh_authority.py": "from when to when the demo's identities are valid",
     "cli/times.py": "when something was, for those who look at it",
     "cli/join.py": "whether the identity in a token is valid",
-    "diagnosis/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
-    "host_setup/survey.py": "whether charon started before its settings were written",
+    "daemon/doctor/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
+    "cli/host_setup/survey.py": "whether charon started before its settings were written",
     "cli/issuing.py": "from when to when an identity is valid",
     "cli/checking.py": "whether an identity is valid",
     "daemon/reload.py": "whether identities are valid",

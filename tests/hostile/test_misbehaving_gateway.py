@@ -9,22 +9,13 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core import inputs
-from gossipsa.identifiers import (
-    EPOCH_COUNTER_MAX,
-    BootId,
-    ClientId,
-    Endpoint,
-    Epoch,
-    GatewayName,
-    Holder,
-)
-from gossipsa.ipsec.security_association import IkeSpis, SaCounters
-from gossipsa.mesh.mesh_message import MeshMessage
-from gossipsa.replication import messages as replication
-from gossipsa.replication import recall, store
-from gossipsa.replication.record import ClientRecord, KeyNumbers
-from gossipsa.swim.messages import (
+from gossipsa.core.mesh.mesh_message import MeshMessage
+from gossipsa.core.model import failover_messages as takeover
+from gossipsa.core.model import inputs
+from gossipsa.core.model import replication_messages as replication
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
+from gossipsa.core.replication import recall, store
+from gossipsa.core.swim.messages import (
     MESSAGES_MAX,
     Ack,
     Heard,
@@ -35,7 +26,16 @@ from gossipsa.swim.messages import (
     StateReply,
     StateRequest,
 )
-from gossipsa.takeover import messages as takeover
+from gossipsa.identifiers import (
+    EPOCH_COUNTER_MAX,
+    BootId,
+    ClientId,
+    Endpoint,
+    Epoch,
+    GatewayName,
+    Holder,
+)
+from gossipsa.ipsec.security_association import IkeSpis, SaCounters
 from gossipsa.wire.sessions import Channel
 from tests.client_states import make_client_state
 from tests.hostile.bounds import GENERAL, check_bounds

@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.inputs import DatagramReceived
-from gossipsa.swim.messages import Ping
+from gossipsa.core.model.inputs import DatagramReceived
+from gossipsa.core.swim.messages import Ping
 from gossipsa.wire.greetings import HANDSHAKES
 from gossipsa.wire.handshake import HELLO, WELCOME, WIRE_VERSION, Greeting, Parties, key_hint, pair_context
 from gossipsa.wire.key_pair import KeyPair

@@ -16,10 +16,10 @@ from typing import Protocol
 
 import trio
 
+from gossipsa.backends.kernel.backend import Kernel, KernelSa, NewSa, SaId
+from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
 from gossipsa.identifiers import Endpoint
-from gossipsa.kernel.backend import Kernel, KernelSa, NewSa, SaId
-from gossipsa.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
 from tests.guards.kernel_state import REMOVE_GUARDS
 from tests.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, INNER
 

@@ -2,11 +2,11 @@
 
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.identifiers import IpAddress, Secret
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
-from gossipsa.kernel.backend import NewSa, SaId
 
 GATEWAY = IPv4Address("10.1.0.2")
 CLIENT = IPv4Address("10.1.0.9")

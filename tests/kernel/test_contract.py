@@ -7,10 +7,7 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.identifiers import Secret
-from gossipsa.ipsec.esp import EspKeys, seal_esp
-from gossipsa.ipsec.replay_window import ReplayWindow
-from gossipsa.kernel.backend import (
+from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     Answer,
     ClientRoute,
@@ -21,6 +18,9 @@ from gossipsa.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
+from gossipsa.identifiers import Secret
+from gossipsa.ipsec.esp import EspKeys, seal_esp
+from gossipsa.ipsec.replay_window import ReplayWindow
 from tests.kernel.rigs import Rig, find
 from tests.kernel.samples import CLIENT, GATEWAY, GCM_KEY, INNER, cbc_sa, gcm_sa, selector
 

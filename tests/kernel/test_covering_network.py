@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.kernel.covering_network import covering_network
 from tests.kernel.samples import selector
 
 

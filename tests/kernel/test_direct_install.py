@@ -8,7 +8,7 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.daemon.ike_daemon import (
+from gossipsa.backends.ike_daemon import (
     ActivateClient,
     ClientChanged,
     ClientDeleted,
@@ -16,14 +16,14 @@ from gossipsa.daemon.ike_daemon import (
     IkeDaemonStarted,
     ImportClient,
 )
+from gossipsa.backends.kernel.backend import NewSa, SaId
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.kernel.memory_sad import MemorySad, Opened, Operation
 from gossipsa.errors import CallerError, IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, IpsecMode
-from gossipsa.kernel.backend import NewSa, SaId
-from gossipsa.kernel.client_sas import client_sas
-from gossipsa.kernel.direct_install import DirectInstall
-from gossipsa.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.kernel.memory_sad import MemorySad, Opened, Operation
 from tests.kernel.samples import INNER, selector
 
 CLIENT = ClientId(bytes(15) + b"\1")

@@ -11,14 +11,14 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.errors import KernelError
-from gossipsa.kernel import host_addresses
-from gossipsa.kernel.host_addresses import (
+from gossipsa.backends.kernel import host_addresses
+from gossipsa.backends.kernel.host_addresses import (
     HostAddress,
     ask_host_addresses,
     read_host_addresses,
     serving_addresses,
 )
+from gossipsa.errors import KernelError
 
 MESH, OTHER, V6, MORE_V6, LOCAL_V6 = map(
     ip_address, ("192.0.2.10", "198.51.100.1", "2001:db8::10", "2001:db8:1::10", "fd00::10")

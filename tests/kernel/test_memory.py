@@ -9,11 +9,17 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 import trio
 
+from gossipsa.backends.kernel.backend import (
+    IkeDatagram,
+    OutboundBlock,
+    PacketLimitReached,
+    SaId,
+    SetPacketLimit,
+)
+from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
-from gossipsa.kernel.backend import IkeDatagram, OutboundBlock, PacketLimitReached, SaId, SetPacketLimit
-from gossipsa.kernel.memory import MemoryKernelSettings, open_memory_kernel
-from gossipsa.kernel.memory_sad import InboundDrop, MemorySad, Opened
 from tests.kernel.samples import INNER, gcm_sa, selector
 
 LOOPBACK = IPv4Address("127.0.0.1")

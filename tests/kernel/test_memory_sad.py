@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened, Operation
 from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers, SetPacketLimit
-from gossipsa.kernel.memory_sad import InboundDrop, MemorySad, Opened, Operation
 from tests.kernel.samples import CLIENT, GATEWAY, INNER, cbc_sa, gcm_sa, selector
 
 OUT = SaId(0x1000, CLIENT)
@@ -203,7 +203,7 @@ def test_core_of_the_memory_kernel_does_no_io() -> None:
     # The simulator runs it: no clock, no sockets, no randomness of its own.
     probe = (
         "import sys; before = set(sys.modules)\n"
-        "import gossipsa.kernel.memory_sad, gossipsa.kernel.client_sas\n"
+        "import gossipsa.backends.kernel.memory_sad, gossipsa.backends.kernel.client_sas\n"
         "print(sorted({'trio', 'pyroute2', 'secrets'} & (set(sys.modules) - before)))"
     )
     done = subprocess.run([sys.executable, "-c", probe], capture_output=True, text=True, check=True)

@@ -3,8 +3,8 @@ from ipaddress import ip_network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.kernel.network_index import NetworkIndex
-from gossipsa.kernel.prefix import Prefix
+from gossipsa.backends.kernel.network_index import NetworkIndex
+from gossipsa.backends.kernel.prefix import Prefix
 
 NETWORKS = st.builds(
     lambda number, bits: ip_network((number & ~((1 << (32 - bits)) - 1), bits)),

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends.kernel.backend import SaId, SetNumbers
+from gossipsa.backends.kernel.number_setting import check_numbers, merge_window
+from gossipsa.backends.kernel.xfrm.sa_messages import ring_after
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
-from gossipsa.kernel.backend import SaId, SetNumbers
-from gossipsa.kernel.number_setting import check_numbers, merge_window
-from gossipsa.kernel.xfrm.sa_messages import ring_after
 from tests.kernel.samples import CLIENT
 
 SA = SaId(1, CLIENT)

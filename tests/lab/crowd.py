@@ -11,12 +11,12 @@ from collections import Counter
 from ipaddress import IPv4Address, ip_network
 from types import TracebackType
 
-from msgspec.structs import replace
-
 from examples.demo.client import Client
 from examples.demo.client_states import invent_client
-from gossipsa.config import admin_socket_of
+from msgspec.structs import replace
+
 from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import admin_socket_of
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.nat_detection import NatCondition

@@ -20,10 +20,10 @@ from pathlib import Path
 _DAEMON = (
     "gossipsa.cli.running",
     "gossipsa.daemon.main",
-    "gossipsa.kernel.xfrm.kernel",
-    "gossipsa.kernel.xfrm.preload",
-    "gossipsa.strongswan.adapter",
-    "gossipsa.address_means.means",
+    "gossipsa.backends.kernel.xfrm.kernel",
+    "gossipsa.backends.kernel.xfrm.preload",
+    "gossipsa.backends.strongswan.adapter",
+    "gossipsa.backends.addresses.means",
 )
 """Imported late by the daemon itself."""
 _LIBC = ctypes.CDLL(None, use_errno=True)

@@ -19,8 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from gossipsa.config import admin_socket_of
 from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import admin_socket_of
 from gossipsa.errors import GossipsaError
 from tests.lab import topology
 from tests.lab.forks import Fork, fork_module

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from gossipsa.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING
+from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING
 from tests.lab import topology
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.client_kind import Authentication, ClientKind

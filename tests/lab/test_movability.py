@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.replication.obstacles import Obstacle
+from gossipsa.core.model.obstacles import Obstacle
 from tests.lab.conftest import Findings, RunScenario
 
 pytestmark = pytest.mark.lab

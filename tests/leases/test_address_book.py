@@ -9,16 +9,16 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.effects import Report
-from gossipsa.core.inputs import ClientChanged
-from gossipsa.core.peers import Peers
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.failover.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.failover_messages import HeldAddress, HoldAddresses
+from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.leases.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.messages import HeldAddress, HoldAddresses
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.planning import OWNER, mesh_with_clients
 from tests.bench.state.planning import TAKER as TAKER_OF_ALL

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from gossipsa.core.failover.kept_addresses import KeptAddresses
 from gossipsa.identifiers import IpAddress
-from gossipsa.leases.kept_addresses import KeptAddresses
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 

@@ -6,9 +6,9 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from gossipsa.core.effects import KeepAddresses
-from gossipsa.core.outbox import Outbox
-from gossipsa.leases.kept_addresses import HEARING_NS, KeptAddresses
+from gossipsa.core.failover.kept_addresses import HEARING_NS, KeptAddresses
+from gossipsa.core.model.effects import KeepAddresses
+from gossipsa.core.model.outbox import Outbox
 
 _S = 10**9
 ONE, OTHER = IPv4Address("10.9.0.1"), IPv4Address("10.9.0.2")

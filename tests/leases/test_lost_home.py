@@ -7,10 +7,10 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.core.effects import KeepAddresses
-from gossipsa.core.inputs import ClientChanged, ClientsAdopted
+from gossipsa.core.failover.adoption import FOUND_WITHIN_NS
+from gossipsa.core.model.effects import KeepAddresses
+from gossipsa.core.model.inputs import ClientChanged, ClientsAdopted
 from gossipsa.identifiers import GatewayName
-from gossipsa.restart.adoption import FOUND_WITHIN_NS
 from tests.bench.state.linked_cores import LinkedCores
 from tests.leases.test_address_book import TAKER, record
 

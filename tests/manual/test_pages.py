@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.cli.new_configuration import CHARON_SETTINGS
-from gossipsa.config import load_configuration
-from gossipsa.strongswan.configuration_file import read_settings
+from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.test_operator_pages import PAGES as OPERATOR_PAGES
 

@@ -7,12 +7,12 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.effects import Effect, ExpectRequest, RekeyChild
+from gossipsa.core.model.effects import Effect, ExpectRequest, RekeyChild
+from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.ikev2.message import Message, peek_header, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import ClientState, IkeSa
-from gossipsa.replication.replicator import CREATOR_CEILING
 from tests.takeover.test_conflict import CLIENT, Owner
 
 EXPECTED = 4

@@ -5,11 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.core.effects import SendIke
+from gossipsa.core.failover.used_message_ids import RESERVED
+from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.message_ids.used import RESERVED
-from gossipsa.replication.sent_request import SentRequest
 from tests.calls.test_redirect import Client, empty_informational
 from tests.takeover.test_conflict import CLIENT, SPOKE_NS, Owner
 

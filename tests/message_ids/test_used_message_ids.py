@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.calls.redirect import Redirect
-from gossipsa.core.effects import ActivateClient, SendIke
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.failover.used_message_ids import RESERVED
+from gossipsa.core.model.effects import ActivateClient, SendIke
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.ikev2.message import peek_header
-from gossipsa.message_ids.used import RESERVED
-from gossipsa.replication.sent_request import SentRequest
 from tests.calls.test_redirect import Client
 from tests.takeover.test_conflict import SPOKE_NS, Owner
 

@@ -8,15 +8,15 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import with_endpoints
-from gossipsa.core.effects import CheckClients
-from gossipsa.core.inputs import ClientsChecked
+from gossipsa.core.failover.fitness import Fitness
+from gossipsa.core.failover.redirect import with_endpoints
+from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.inputs import ClientsChecked
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
+from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import IpsecMode
-from gossipsa.movability.fitness import Fitness
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.replication.record import ClientRecord, KeyNumbers
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 from tests.takeover.shared import make_shared
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.movability.news import Movability
-from gossipsa.replication.obstacles import Obstacle
+from gossipsa.core.failover.eligibility_reports import Movability
+from gossipsa.core.model.obstacles import Obstacle
 from tests.client_states import make_client_state
 from tests.replication.test_refusals import JudgingMesh
 from tests.replication.test_replicator import OWNER, B, C, D, client_id

@@ -8,13 +8,13 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import with_endpoints
-from gossipsa.core import inputs
-from gossipsa.core.effects import CheckClients
+from gossipsa.backends.strongswan.suitability import plugin_obstacle
+from gossipsa.core.failover.redirect import with_endpoints
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import CheckClients
 from gossipsa.daemon.metrics import metric_families, render_text
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
-from gossipsa.strongswan.suitability import plugin_obstacle
 from tests.bench.state.linked_cores import LinkedCores
 from tests.client_states import make_client_state
 

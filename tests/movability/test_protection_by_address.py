@@ -6,10 +6,10 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import with_endpoints
-from gossipsa.core import inputs
-from gossipsa.core.effects import CheckClients, TakeAddress
-from gossipsa.core.settings import AddressSettings
+from gossipsa.core.failover.redirect import with_endpoints
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import CheckClients, TakeAddress
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.bench.state.linked_cores import LinkedCores

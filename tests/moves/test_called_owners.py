@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.effects import RememberCalledOwners
-from gossipsa.core.outbox import Outbox
+from gossipsa.core.failover.called_owners import CalledOwners
+from gossipsa.core.model.effects import RememberCalledOwners
+from gossipsa.core.model.failover_messages import TellOfCalls
+from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import BootId, GatewayName, Holder
-from gossipsa.moves.called_owners import CalledOwners
-from gossipsa.takeover.messages import TellOfCalls
 
 ALPHA = Holder(GatewayName("alpha"), BootId(bytes(16)))
 BRAVO = Holder(GatewayName("bravo"), BootId(bytes(16)))

@@ -8,22 +8,15 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import Redirect
-from gossipsa.core.effects import ActivateClient, RemoveClient, SendIke
-from gossipsa.core.settings import TakeoverSettings
-from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
-from gossipsa.ikev2.header import decode_header
-from gossipsa.ikev2.message import peek_header
-from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.moves.calls_back import CallsBack
-from gossipsa.moves.handovers import Handovers
-from gossipsa.replication.messages import AcknowledgeRecords, CounterUpdate, RecordVersion
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.takeover.case import Attempt, Case, Rival
-from gossipsa.takeover.conflict import PATIENCE_NS
-from gossipsa.takeover.installing import message_ids_for
-from gossipsa.takeover.messages import (
+from gossipsa.core.failover.calls_back import CallsBack
+from gossipsa.core.failover.case import Attempt, Case, Rival
+from gossipsa.core.failover.conflict import PATIENCE_NS
+from gossipsa.core.failover.handovers import Handovers
+from gossipsa.core.failover.installing import message_ids_for
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.failover.states import Event, State
+from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendIke
+from gossipsa.core.model.failover_messages import (
     AnswerOffers,
     CloseWindows,
     Offer,
@@ -31,7 +24,14 @@ from gossipsa.takeover.messages import (
     OfferClients,
     OfferOutcome,
 )
-from gossipsa.takeover.states import Event, State
+from gossipsa.core.model.replication_messages import AcknowledgeRecords, CounterUpdate, RecordVersion
+from gossipsa.core.model.settings import TakeoverSettings
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.ikev2.header import decode_header
+from gossipsa.ikev2.message import peek_header
+from gossipsa.ipsec.security_association import SaCounters
 from tests.calls.test_redirect import Client
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
 

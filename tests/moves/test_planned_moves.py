@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from gossipsa.core.failover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from gossipsa.identifiers import ClientId, GatewayName, Holder
-from gossipsa.moves.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from tests.replication.test_amendments import settled
 from tests.replication.test_replicator import OWNER, B, C, client_id
 from tests.takeover.shared import make_shared

@@ -7,13 +7,13 @@ from random import Random
 
 import pytest
 
+from gossipsa.core.failover.stray_clients import StrayClients
+from gossipsa.core.model.failover_messages import AnswerOffers, OfferAnswer, OfferOutcome
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.moves.stray_clients import StrayClients
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.messages import AnswerOffers, OfferAnswer, OfferOutcome
 from tests.client_states import make_client_state
 from tests.message_ids.test_expected_requests import EXPECTED, request, with_expected
 from tests.takeover.shared import make_shared

@@ -6,7 +6,7 @@ import msgspec
 
 from examples.observer.identity import Keys
 from examples.observer.noise import public_key
-from gossipsa.mesh.mesh_message import MESSAGE_DECODER
+from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
 from gossipsa.wire.channel import Channel
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from random import Random
 
-from gossipsa.replication.iblt import cell_indexes
+from gossipsa.core.replication.iblt import cell_indexes
 
 PAGE = Path(__file__).parents[2] / "docs" / "internals" / "protocol.md"
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import ip_address
 
+from gossipsa.cli.web.server import PageServer, Playground
+from gossipsa.cli.web.watch import Ask, MeshWatch
 from gossipsa.identifiers import Endpoint
-from gossipsa.page.server import PageServer, Playground
-from gossipsa.page.watch import Ask, MeshWatch
 
 KEY = "the-key"
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.health.summary import State, assess
-from gossipsa.page.films import make_films
-from gossipsa.page.history import WINDOW_S, History, Sample, sample_of
-from gossipsa.page.outlook import Outlook, look_out
+from gossipsa.cli.web.films import make_films
+from gossipsa.cli.web.history import WINDOW_S, History, Sample, sample_of
+from gossipsa.cli.web.outlook import Outlook, look_out
+from gossipsa.daemon.health.summary import State, assess
 from gossipsa.status import (
     ClientCourse,
     GatewayStatus,

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from gossipsa.cli.web.server import PageServer
 from gossipsa.daemon.admin_client import DaemonUnreachableError
 from gossipsa.errors import GossipsaError
-from gossipsa.page.server import PageServer
 from tests.page.served import KEY, served
 from tests.page.told_mesh import HOSTILE, NAMES, ToldMesh
 
@@ -89,7 +89,7 @@ def test_browser_is_told_to_run_nothing_but_the_page() -> None:
     assert (headers["Cache-Control"], headers["Referrer-Policy"]) == ("no-store", "no-referrer")
     assert not re.search(r"<script(?! type=\"module\" src=)|<style| on\w+=| style=|https?://", text)
     scripts = [
-        each for each in files("gossipsa.page").joinpath("assets").iterdir() if each.name.endswith(".js")
+        each for each in files("gossipsa.cli.web").joinpath("assets").iterdir() if each.name.endswith(".js")
     ]
     assert {each.name for each in scripts} <= set(server.assets)
     for script in (each.read_text() for each in scripts):

@@ -6,9 +6,9 @@ from typing import Any
 
 import msgspec
 
-from gossipsa.addresses.status import AddressStatus
-from gossipsa.diagnosis.examination import Check, warning
+from gossipsa.examination import Check, warning
 from gossipsa.status import (
+    AddressStatus,
     ClientCourse,
     ClientExplanation,
     ClientStatus,

@@ -9,7 +9,7 @@ from __future__ import annotations
 import importlib
 import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from enum import Enum
 from functools import cache, partial
 from pathlib import Path
@@ -17,17 +17,16 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from gossipsa.core.effects import Effect
+from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.inputs import Input
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from tests.releases.earlier_release import BEFORE, FIRST, Release, made_once
 
 _OURS = "gossipsa"
-_MOVED = ("core", "mesh")
-"""Folders of ours whose modules stood at the top."""
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
 
 
@@ -112,22 +111,25 @@ def _known(kind: type, to: str) -> Any:
 
 @cache
 def _counterpart(kind: type, to: str) -> type | None:
-    """The class of that name in the same module of the other package, wherever that stands there."""
-    for module in _modules(kind.__module__.partition(".")[2], to):
-        try:
-            found: type | None = getattr(importlib.import_module(module), kind.__name__, None)
-        except ModuleNotFoundError:
-            continue
-        if found is not None:
-            return found
+    """The same class in the other package. The compatibility table relates old and current names."""
+    path = kind.__module__.partition(".")[2]
+    if to == _OURS:
+        return _find(_OURS, path, kind.__name__)
+    moved = MOVED_FROM_0_1 | MOVED
+    elsewhere = [old for old, names in RENAMED.items() if f"{path}:{kind.__name__}" in names.values()]
+    for old in (path, *(old for old, current in moved.items() if current == path), *elsewhere):
+        names = dir(importlib.import_module(f"{_OURS}.{old}"))
+        for name in names:
+            if _find(_OURS, old, name) is kind and (found := _find(to, old, name)):
+                return found
     return None
 
 
-def _modules(name: str, to: str) -> Iterator[str]:
-    yield f"{to}.{name}"
-    for folder in _MOVED:
-        yield f"{to}.{name.removeprefix(f'{folder}.')}"
-        yield f"{to}.{folder}.{name}"
+def _find(package: str, path: str, name: str) -> type | None:
+    try:
+        return getattr(importlib.import_module(f"{package}.{path}"), name, None)
+    except ModuleNotFoundError:
+        return None
 
 
 @cache

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import trio
-
 from examples.demo.client_states import invent_client
 from examples.demo.mesh_files import GatewayFiles
+
 from gossipsa.daemon.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.daemon.succession import listening_process
 from gossipsa.identifiers import ClientId, Endpoint

@@ -40,22 +40,25 @@ _VARIADIC = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
 
 def python_names() -> Iterator[Item]:
     """Modules, their public names, and the public members of classes."""
-    for found in pkgutil.walk_packages(gossipsa.__path__, "gossipsa."):
-        if found.name.endswith("__main__"):
+    present = [found.name for found in pkgutil.walk_packages(gossipsa.__path__, "gossipsa.")]
+    moved = getattr(gossipsa, "compat", None)
+    for path in present + (moved.old_paths() if moved else []):
+        if path.endswith("__main__"):
             continue
-        module = importlib.import_module(found.name)
-        yield f"module {found.name}", None
-        defined = _defined_in(module)
-        for name, value in vars(module).items():
+        module = importlib.import_module(path)
+        yield f"module {path}", None
+        defined = _defined_in(module) if path in present else set()
+        for name in dir(module):
+            value = getattr(module, name)
             if name.startswith("_") or isinstance(value, ModuleType):
                 continue
             # An import is no promise, but a name that has moved may be kept by one.
             kind = "name" if name in defined else "imported"
             is_ours = getattr(value, "__module__", "").startswith("gossipsa")
-            yield f"{kind} {found.name}:{name}", _parameters(value) if is_ours else None
+            yield f"{kind} {path}:{name}", _parameters(value) if is_ours else None
             if is_ours and inspect.isclass(value):
                 for member, parameters in _members(value):
-                    yield f"{kind} {found.name}:{name}.{member}", parameters
+                    yield f"{kind} {path}:{name}.{member}", parameters
 
 
 def _defined_in(module: ModuleType) -> set[str]:

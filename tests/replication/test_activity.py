@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import CounterUpdate, RecordCopy
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import CounterUpdate, RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.store import RecordStore
 from tests.replication.test_amendments import amendment
 from tests.replication.test_predecessors import make_record
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import Amendment, AmendRecords, PutRecords, RecordCopy
+from gossipsa.core.replication import store as store_module
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import PLACED_AT_ONCE, Outbox
+from gossipsa.core.replication.store import RecordStore, key_ids
 from gossipsa.identifiers import Epoch, GatewayName
-from gossipsa.replication import store as store_module
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import Amendment, AmendRecords, PutRecords, RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.replicator import PLACED_AT_ONCE, Outbox
-from gossipsa.replication.store import RecordStore, key_ids
 from tests.client_states import after_a_request, make_child, make_client_state
 from tests.replication.test_predecessors import make_record
 from tests.replication.test_replicator import SECOND, SETTINGS, B, C, D, Mesh, client_id, everywhere

@@ -9,12 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.settings import ReplicationSettings
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
-from gossipsa.ipsec.security_association import ClientState
-from gossipsa.replication.audit import Audited, Auditor
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import (
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
     AmendRecords,
     AskCells,
@@ -26,10 +22,14 @@ from gossipsa.replication.messages import (
     RecordVersion,
     ShardDifference,
 )
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.replication.store import RecordStore
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.audit import Audited, Auditor
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.codec import encode
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 
@@ -196,7 +196,7 @@ def test_hundred_differences_among_many_take_few_round_trips_and_few_bytes() -> 
 
 
 def test_questions_do_not_wait_for_answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossipsa.replication.audit._RECORDS_A_QUESTION_MAX", 60)
+    monkeypatch.setattr("gossipsa.core.replication.audit._RECORDS_A_QUESTION_MAX", 60)
     pair = Pair(300)
     pair.auditor.compare_all(REPLICA)
     asked: list[int] = []

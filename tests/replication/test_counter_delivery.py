@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, UpdateCounters
+from gossipsa.core.replication.counter_delivery import TOLD_AT_ONCE
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.replication.counter_delivery import TOLD_AT_ONCE
-from gossipsa.replication.messages import CLIENTS_A_MESSAGE_MAX, UpdateCounters
 from tests.client_states import make_client_state
 from tests.replication.test_replicator import SECOND, SETTINGS, B, C, Mesh, client_id, everywhere
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.replication.delivery import Delivery
 from gossipsa.identifiers import ClientId
-from gossipsa.replication.delivery import Delivery
 
 CLIENTS = [ClientId(number.to_bytes(16, "big")) for number in range(2_000)]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.replication.distance import NEAREST_NS, Distances
 from gossipsa.identifiers import GatewayName
-from gossipsa.replication.distance import NEAREST_NS, Distances
 
 NAME = GatewayName("g")
 MS = 1_000_000

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from gossipsa.core.model.replication_messages import DropRecords, RecordVersion, ReleaseRecords
+from gossipsa.core.replication.drops import Drops
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName
-from gossipsa.replication.drops import Drops
-from gossipsa.replication.messages import DropRecords, RecordVersion, ReleaseRecords
 
 HOLDER = GatewayName("holder")
 _SECOND_NS = 1_000_000_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.model.record import FORMER_OWNERS_MAX, ClientRecord
 from gossipsa.identifiers import BootId, Epoch, GatewayName
-from gossipsa.replication.record import FORMER_OWNERS_MAX, ClientRecord
 from gossipsa.wire.codec import Decoder, encode
 from tests.replication.test_predecessors import make_record
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.replication.iblt import CELL, Cells, cell_indexes
+from gossipsa.core.replication.iblt import CELL, Cells, cell_indexes
 
 symbols = st.frozensets(st.integers(1, (1 << 64) - 1), max_size=30)
 

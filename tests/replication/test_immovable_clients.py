@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.replication.immovable_clients import ImmovableClients
 from gossipsa.identifiers import ClientId
-from gossipsa.replication.immovable_clients import ImmovableClients
-from gossipsa.replication.obstacles import Obstacle
 
 ONE, TWO = ClientId(b"1" * 16), ClientId(b"2" * 16)
 

@@ -9,11 +9,11 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.replicator import Replicator
 from tests.client_states import make_child, make_client_state
 from tests.replication.test_replicator import OWNER, client_id
 

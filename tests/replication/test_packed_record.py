@@ -8,11 +8,11 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
+from gossipsa.core.replication.interning import Interned
+from gossipsa.core.replication.packed_record import Packer
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.replication.interning import Interned
-from gossipsa.replication.packed_record import Packer
-from gossipsa.replication.record import ClientRecord, KeyNumbers
 from tests.client_states import make_child, make_client_state
 
 HOLDERS = tuple(Holder(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")

@@ -8,16 +8,16 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import SHARD_COUNT, shard_of
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.peer_index import may_be_one
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.peer_index import may_be_one
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.shards import SHARD_COUNT, shard_of
-from gossipsa.replication.store import RecordStore
 from tests.client_states import make_client_state
 
 OWNER = Holder(GatewayName("a"), BootId(b"a" * 16))

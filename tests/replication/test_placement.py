@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import SHARD_COUNT, ShardMap
+from gossipsa.core.replication.placement import Candidate, Placement
 from gossipsa.identifiers import BootId, GatewayName, Holder
-from gossipsa.replication.placement import Candidate, Placement
-from gossipsa.replication.shards import SHARD_COUNT, ShardMap
 
 MS = 1_000_000
 

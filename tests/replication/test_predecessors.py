@@ -8,12 +8,12 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.store import RecordStore
 from tests.client_states import make_client_state
 
 VIRTUAL = IPv4Address("10.99.0.1")

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.recall import ASKED_MAX, Recall
 from gossipsa.identifiers import GatewayName
-from gossipsa.replication.messages import RecallRecords, ReturnRecords
-from gossipsa.replication.recall import ASKED_MAX, Recall
-from gossipsa.replication.shards import SHARD_COUNT
 
 ME, B, C = GatewayName("a"), GatewayName("b"), GatewayName("c")
 SECOND = 10**9

@@ -7,11 +7,11 @@ from collections import Counter
 import msgspec
 import pytest
 
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.replication_messages import PutRecords, TellVerdicts, Verdict
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.replicator import Replicator
 from gossipsa.ipsec.security_association import IpsecMode
-from gossipsa.replication.messages import PutRecords, TellVerdicts, Verdict
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.shards import SHARD_COUNT
 from tests.client_states import make_client_state
 from tests.replication.test_replicator import (
     OWNER,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.rendezvous import Draws
 from gossipsa.identifiers import GatewayName
-from gossipsa.replication.rendezvous import Draws
-from gossipsa.replication.shards import SHARD_COUNT
 
 names = st.text(min_size=1, max_size=64).map(GatewayName)
 

@@ -9,14 +9,8 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gossipsa.core.settings import ReplicationSettings
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
-from gossipsa.ipsec.lanes import ALL_LANES
-from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.mesh.mesh_message import MESSAGE_DECODER
-from gossipsa.replication.delivery import RECORDS_A_FRAME_MAX
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import (
+from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
+from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
     AmendRecords,
     DropRecords,
@@ -24,10 +18,16 @@ from gossipsa.replication.messages import (
     RecordVersion,
     UpdateCounters,
 )
-from gossipsa.replication.replicator import CREATOR_CEILING, Replicator
-from gossipsa.replication.sent_request import SentRequest
-from gossipsa.replication.shards import SHARD_COUNT, ShardMap, shard_of
-from gossipsa.replication.store import RecordStore, key_ids
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import SHARD_COUNT, ShardMap, shard_of
+from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import CREATOR_CEILING, Replicator
+from gossipsa.core.replication.store import RecordStore, key_ids
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.ipsec.lanes import ALL_LANES
+from gossipsa.ipsec.security_association import SaCounters
 from gossipsa.wire.codec import Decoder, encode
 from tests.client_states import make_child, make_client_state
 

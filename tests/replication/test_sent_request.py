@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.model.sent_request import SentRequest, obeyed_later
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.replication.sent_request import SentRequest, obeyed_later
 
 SPIS = tuple(IkeSpis(bytes([number]) * 8, bytes(8)) for number in (1, 2))
 requests = st.builds(SentRequest, spis=st.sampled_from(SPIS), message_id=st.integers(0, 5))

@@ -8,8 +8,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.model.shards import SHARD_COUNT, shard_of
 from gossipsa.identifiers import ClientId, GatewayName
-from gossipsa.replication.shards import SHARD_COUNT, shard_of
 
 
 @given(st.binary(min_size=16, max_size=16), st.text(min_size=1, max_size=64))

@@ -5,8 +5,8 @@ from collections import deque
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.replication.under_way import UnderWay
 from gossipsa.identifiers import ClientId
-from gossipsa.replication.under_way import UnderWay
 
 MS = 1_000_000
 INTERVAL_NS = 500 * MS

@@ -8,24 +8,24 @@ from itertools import chain
 import msgspec
 import pytest
 
-from gossipsa.core import inputs
-from gossipsa.core.effects import AdoptClients, Effect, RemoveClient, Report, RestoreClient
-from gossipsa.core.inputs import (
+from gossipsa.core.failover.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import AdoptClients, Effect, RemoveClient, Report, RestoreClient
+from gossipsa.core.model.failover_messages import AnnounceOwnership, Claim, ClientClaim, Ownership
+from gossipsa.core.model.inputs import (
     ClientChanged,
     ClientDeleted,
     ClientsAdopted,
     IkeDaemonStarted,
     PacketLimitReached,
 )
+from gossipsa.core.model.record import ClientRecord, received_by
+from gossipsa.core.model.replication_messages import ReturnRecords
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import BootId, Epoch, Holder
 from gossipsa.ipsec.security_association import Identity, SaCounters
-from gossipsa.replication.messages import ReturnRecords
-from gossipsa.replication.record import ClientRecord, received_by
-from gossipsa.replication.sent_request import SentRequest
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.replication.store import key_ids
-from gossipsa.restart.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
-from gossipsa.takeover.messages import AnnounceOwnership, Claim, ClientClaim, Ownership
 from tests.client_states import after_a_rekey, after_a_request
 from tests.hostile.rig import OWN, SECOND, Rig
 from tests.hostile.test_misbehaving_gateway import client_of, make_record, put

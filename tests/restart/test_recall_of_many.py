@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage
+from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.recall import RETURNED_UNASKED_MIN
+from gossipsa.core.swim.messages import MemberState, StateReply
 from gossipsa.identifiers import ClientId, GatewayName
-from gossipsa.mesh.mesh_message import Gossip, MeshMessage
-from gossipsa.replication.messages import RecallRecords, ReturnRecords
-from gossipsa.replication.recall import RETURNED_UNASKED_MIN
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.swim.messages import MemberState, StateReply
 from tests.hostile.rig import OTHERS, OWN, Other, Rig, update_about
 from tests.hostile.test_misbehaving_gateway import client_of, make_record, put
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.inputs import TrustListGiven
+from gossipsa.core.model.inputs import TrustListGiven
 from gossipsa.wire.codec import encode
 from sim.cluster import Cluster
 from sim.mesh_authority import Enrolment

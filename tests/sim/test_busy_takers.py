@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 
 from gossipsa.core.gateway import Gateway
-from gossipsa.replication.messages import DropRecords, PutRecords
-from gossipsa.takeover.messages import AnnounceOwnership
+from gossipsa.core.model.failover_messages import AnnounceOwnership
+from gossipsa.core.model.replication_messages import DropRecords, PutRecords
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.checkers import Patience, watch
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

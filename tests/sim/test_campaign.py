@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.replication.store import RecordStore
+from gossipsa.core.replication.store import RecordStore
 from sim.__main__ import main
 from sim.campaign import run_seed, run_seeds
 from sim.schedule import parse_schedule

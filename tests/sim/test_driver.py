@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.effects import RemoveClient, RouteClient
+from gossipsa.core.model.effects import RemoveClient, RouteClient
 from gossipsa.identifiers import BootId, ClientId, Epoch
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver

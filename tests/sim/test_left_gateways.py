@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.core import effects
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model import effects
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver
 from sim.faults import Faults

@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
+from gossipsa.core.failover.states import State
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.timers import BACKLOG_AT_ONCE
-from gossipsa.takeover.states import State
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.scenarios import SCENARIOS

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

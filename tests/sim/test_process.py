@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 from random import Random
 
-from gossipsa.core.effects import Effect
-from gossipsa.core.inputs import DatagramReceived, Input, TimerDue
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import DatagramReceived, Input, TimerDue
 from gossipsa.identifiers import BootId, Endpoint
 from gossipsa.status import ClientStatus, GatewayStatus
 from sim.host_clock import HostClock

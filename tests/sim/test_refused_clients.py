@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.settings import TakeoverSettings
-from gossipsa.daemon.ike_daemon import Answer, ImportClient
+from gossipsa.backends.ike_daemon import Answer, ImportClient
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.errors import IkeDaemonError
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver

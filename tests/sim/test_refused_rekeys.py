@@ -7,11 +7,11 @@ import dataclasses
 import msgspec
 import pytest
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.failover.numbers import REKEY_REQUESTS_MAX, PacedRekeys
+from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import NotifyType
-from gossipsa.takeover.numbers import REKEY_REQUESTS_MAX, PacedRekeys
 from sim import negotiation
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

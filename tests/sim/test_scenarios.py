@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.replication.store import RecordStore
+from gossipsa.core.replication.store import RecordStore
 from sim.__main__ import main
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import Outcome, run

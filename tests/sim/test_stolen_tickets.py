@@ -7,9 +7,8 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.doors.knock import Knock
-from gossipsa.identifiers import Endpoint
-from gossipsa.tickets.datagrams import (
+from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
     Outcome,
     Result,
@@ -19,7 +18,8 @@ from gossipsa.tickets.datagrams import (
     mark_of,
     sign_resume,
 )
-from gossipsa.tickets.resuming import RESUMES_A_SECOND_MAX
+from gossipsa.core.tickets.resuming import RESUMES_A_SECOND_MAX
+from gossipsa.identifiers import Endpoint
 from gossipsa.wire.signing import SigningKey
 from sim.checkers import Patience, watch
 from sim.host import Host

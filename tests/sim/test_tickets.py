@@ -6,7 +6,7 @@ import dataclasses
 
 import pytest
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings
 from sim.checkers import Patience, watch
 from sim.checkers.ike_answers import QuestionsAreAnswered
 from sim.cluster import ClusterSettings

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.wire.authority import revoke
 from sim.checkers import Patience, watch
 from sim.cluster import ClusterSettings

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
+from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
+from gossipsa.backends.strongswan.ha_codec import HaMessage, HaTrafficSelector, HaValue, IkeId
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import Identity, IkeSpis
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.strongswan.ha_attributes import Attribute, MessageType
-from gossipsa.strongswan.ha_codec import HaMessage, HaTrafficSelector, HaValue, IkeId
 
 GATEWAY = Endpoint(address=IPv4Address("192.0.2.1"), port=4500)
 CLIENT = Endpoint(address=IPv4Address("198.51.100.1"), port=4500)

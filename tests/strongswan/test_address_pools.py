@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.daemon.ike_daemon import ActivateClient
-from gossipsa.host_setup.charon_plan import HA, Wanted, settings_text
-from gossipsa.host_setup.pool_plan import fallback_settings
+from gossipsa.backends.ike_daemon import ActivateClient
+from gossipsa.backends.strongswan import address_pools
+from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.cli.host_setup.charon_plan import HA, Wanted, settings_text
+from gossipsa.cli.host_setup.pool_plan import fallback_settings
 from gossipsa.identifiers import ClientId
-from gossipsa.strongswan import address_pools
-from gossipsa.strongswan.errors import CharonRefusedError
 from tests.strongswan import real_charon
 from tests.strongswan.real_charon import (
     POOL,

@@ -12,7 +12,12 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.strongswan.charon_process import CharonProcess, cpu_ticks, process_behind, wants_processor
+from gossipsa.backends.strongswan.charon_process import (
+    CharonProcess,
+    cpu_ticks,
+    process_behind,
+    wants_processor,
+)
 
 SERVER = """
 import socket, sys

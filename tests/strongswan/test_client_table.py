@@ -12,17 +12,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.daemon.ike_daemon import ClientChanged, ClientDeleted
+from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted
+from gossipsa.backends.strongswan.client_table import ClientTable, Neglected, TableLimits, client_id_of
+from gossipsa.backends.strongswan.ha_attributes import CONDITION_PPK, Attribute, MessageType, WireFormat
+from gossipsa.backends.strongswan.ha_codec import HaMessage, HaValue, decode, encode
+from gossipsa.backends.strongswan.import_plan import delete_messages, import_stages
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ikev2.keymat import IkeKeys, derive_child_keys, derive_ike_keys
 from gossipsa.ikev2.prf import prf, prf_plus
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
 from gossipsa.ipsec.security_association import ClientState, Identity, IkeSa, IkeSpis, Uncarried
-from gossipsa.strongswan.client_table import ClientTable, Neglected, TableLimits, client_id_of
-from gossipsa.strongswan.ha_attributes import CONDITION_PPK, Attribute, MessageType, WireFormat
-from gossipsa.strongswan.ha_codec import HaMessage, HaValue, decode, encode
-from gossipsa.strongswan.import_plan import delete_messages, import_stages
 from tests.strongswan.capture import FORMATS, capture_lines
 from tests.strongswan.charon_messages import (
     CHILD_NONCES,

@@ -2,7 +2,12 @@
 
 import pytest
 
-from gossipsa.strongswan.configuration_file import Include, Setting, parse_statements, strongswan_setting
+from gossipsa.backends.strongswan.configuration_file import (
+    Include,
+    Setting,
+    parse_statements,
+    strongswan_setting,
+)
 
 TEXT = """
 # charon { plugins { vici { socket = commented } } }

@@ -5,18 +5,18 @@ from __future__ import annotations
 import trio
 import trio.testing
 
-from gossipsa.daemon.batches import batches
-from gossipsa.daemon.ike_daemon import (
+from gossipsa.backends.batches import batches
+from gossipsa.backends.ike_daemon import (
     ClientChanged,
     ClientDeleted,
     IkeDaemonEvent,
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
+from gossipsa.backends.strongswan.event_outbox import EventOutbox
+from gossipsa.backends.strongswan.sa_translation import ike_sa_added
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, IkeSa
-from gossipsa.strongswan.event_outbox import EventOutbox
-from gossipsa.strongswan.sa_translation import ike_sa_added
 from tests.strongswan.charon_messages import ike_add, spis
 
 A, B = ClientId(b"a" * 16), ClientId(b"b" * 16)

@@ -9,10 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.ipsec.security_association import Identity, IkeSpis
-from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.strongswan.ha_attributes import (
+from gossipsa.backends.strongswan.ha_attributes import (
     ENCODINGS,
     Attribute,
     Encoding,
@@ -20,7 +17,7 @@ from gossipsa.strongswan.ha_attributes import (
     WireFormat,
     wire_formats_of_release,
 )
-from gossipsa.strongswan.ha_codec import (
+from gossipsa.backends.strongswan.ha_codec import (
     ByteOrder,
     HaDecodeError,
     HaEncodeError,
@@ -33,6 +30,9 @@ from gossipsa.strongswan.ha_codec import (
     encode_in_each,
     format_of,
 )
+from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.ipsec.security_association import Identity, IkeSpis
+from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.strongswan.capture import FIXED, FORMATS, RELEASED, CaptureLine, capture_lines, fixed_capture_lines
 
 SPIS = IkeSpis(initiator=b"initiato", responder=b"responde")

@@ -9,11 +9,11 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 import trio
 
+from gossipsa.backends.strongswan.errors import CharonUnavailableError
+from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, Delivery, HaSender
+from gossipsa.backends.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
+from gossipsa.backends.strongswan.receive_queue import QueueState, ReceiveQueue
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.strongswan.errors import CharonUnavailableError
-from gossipsa.strongswan.ha_sender import BURST_DATAGRAMS, Delivery, HaSender
-from gossipsa.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
-from gossipsa.strongswan.receive_queue import QueueState, ReceiveQueue
 
 LOOPBACK = IPv4Address("127.0.0.1")
 BUFFER_BYTES = 4 << 20

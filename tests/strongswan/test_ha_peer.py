@@ -10,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.backends.ha_guard.protection import inspect_protection
+from gossipsa.backends.ha_guard.removal import require_running_charon_guarded
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.backends.strongswan.errors import CharonUnavailableError
+from gossipsa.backends.strongswan.ha_peer import HaPeer
+from gossipsa.backends.strongswan.ha_sender import HaSender
+from gossipsa.backends.strongswan.ha_socket import HaSocket
+from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, CharonSettings
 from gossipsa.errors import GossipsaError
-from gossipsa.ha_guard.protection import inspect_protection
-from gossipsa.ha_guard.removal import require_running_charon_guarded
-from gossipsa.strongswan.adapter import Charon
-from gossipsa.strongswan.errors import CharonUnavailableError
-from gossipsa.strongswan.ha_peer import HaPeer
-from gossipsa.strongswan.ha_sender import HaSender
-from gossipsa.strongswan.ha_socket import HaSocket
-from gossipsa.strongswan.receive_queue import ReceiveQueue
-from gossipsa.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, CharonSettings
 from tests.strongswan import real_charon
 from tests.strongswan.test_real_charon import following
 

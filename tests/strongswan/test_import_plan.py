@@ -7,12 +7,10 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.ipsec.security_association import ClientState
-from gossipsa.strongswan.client_table import ClientTable, client_id_of
-from gossipsa.strongswan.ha_attributes import Attribute, MessageType, wire_formats_of_release
-from gossipsa.strongswan.ha_codec import HaMessage, IkeId
-from gossipsa.strongswan.import_plan import (
+from gossipsa.backends.strongswan.client_table import ClientTable, client_id_of
+from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType, wire_formats_of_release
+from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId
+from gossipsa.backends.strongswan.import_plan import (
     delete_messages,
     expected_request_message,
     import_stages,
@@ -22,6 +20,8 @@ from gossipsa.strongswan.import_plan import (
     segment_flip_messages,
     with_local_endpoint,
 )
+from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.ipsec.security_association import ClientState
 from tests.strongswan.capture import RELEASED
 from tests.strongswan.charon_messages import (
     child_add,

@@ -16,7 +16,7 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.daemon.ike_daemon import (
+from gossipsa.backends.ike_daemon import (
     ActivateClient,
     ClientChanged,
     ClientDeleted,
@@ -27,20 +27,20 @@ from gossipsa.daemon.ike_daemon import (
     ImportClient,
     MeansChanged,
 )
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.listing import CharonListing
+from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.suitability import CharonMeans
+from gossipsa.backends.strongswan.vici_codec import ViciMessage
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.errors import ClientNotHeldError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from gossipsa.ipsec.transforms import EncryptionTransform
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.strongswan.adapter import Charon
-from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.strongswan.listing import CharonListing
-from gossipsa.strongswan.receive_queue import ReceiveQueue
-from gossipsa.strongswan.sa_listing import ListedChild, ListedConnection
-from gossipsa.strongswan.settings import CharonSettings
-from gossipsa.strongswan.suitability import CharonMeans
-from gossipsa.strongswan.vici_codec import ViciMessage
 from tests.strongswan import real_charon
 from tests.strongswan.real_charon import SEGMENT_COUNT, RealCharon, connect, eventually, needs_charon
 

@@ -6,9 +6,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from gossipsa.identifiers import Endpoint
-from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.strongswan.sa_listing import (
+from gossipsa.backends.strongswan.sa_listing import (
     AddressRange,
     ListedChild,
     ListedChildSa,
@@ -18,7 +16,9 @@ from gossipsa.strongswan.sa_listing import (
     endpoint,
     ike_sas_in,
 )
-from gossipsa.strongswan.vici_codec import ViciMessage
+from gossipsa.backends.strongswan.vici_codec import ViciMessage
+from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.security_association import IkeSpis
 
 
 def listed_sa(**changes: str) -> ViciMessage:

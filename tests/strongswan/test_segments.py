@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.strongswan.activation import quietest_segment
-from gossipsa.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
+from gossipsa.backends.strongswan.activation import quietest_segment
+from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 
 counts = st.integers(1, SEGMENTS_MAX)
 ipv4_addresses = st.integers(0, 2**32 - 1).map(IPv4Address)

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
-from gossipsa.strongswan.settings import CharonSettings
 
 
 @pytest.mark.parametrize(

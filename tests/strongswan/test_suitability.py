@@ -9,15 +9,15 @@ from ipaddress import IPv4Address, ip_address
 import msgspec
 import pytest
 
+from gossipsa.backends.strongswan.client_table import ClientTable, client_id_of
+from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.import_datagrams import import_datagrams, is_surely_short
+from gossipsa.backends.strongswan.sa_listing import AddressRange, ListedChild, ListedConnection
+from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.strongswan.client_table import ClientTable, client_id_of
-from gossipsa.strongswan.errors import CharonRefusedError
-from gossipsa.strongswan.import_datagrams import import_datagrams, is_surely_short
-from gossipsa.strongswan.sa_listing import AddressRange, ListedChild, ListedConnection
-from gossipsa.strongswan.suitability import CharonMeans, check_client
 from tests.strongswan.capture import RELEASED
 from tests.strongswan.charon_messages import child_add, ike_add, ike_update, spis
 

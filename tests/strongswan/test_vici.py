@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.strongswan.charon_process import CharonProcess, process_behind
-from gossipsa.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.strongswan.vici import ViciCommands, ViciConnection, message_of
-from gossipsa.strongswan.vici_codec import (
+from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
+from gossipsa.backends.strongswan.vici_codec import (
     LENGTH_FIELD,
     PacketType,
     ViciArguments,
@@ -244,7 +244,7 @@ def test_charon_of_another_user_is_told_with_the_remedy(tmp_path: Path) -> None:
     path = tmp_path / "charon.vici"
     connect = f"""if True:
         import pathlib, trio
-        from gossipsa.strongswan.vici import ViciConnection
+        from gossipsa.backends.strongswan.vici import ViciConnection
         async def main():
             await ViciConnection.connect(pathlib.Path({str(path)!r}), timeout_ns=10**9)
         trio.run(main)

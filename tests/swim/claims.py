@@ -7,10 +7,9 @@ from ipaddress import ip_address
 import msgspec
 from hypothesis import strategies as st
 
-from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.swim import credentials as statements
-from gossipsa.swim.anti_entropy import tag_of
-from gossipsa.swim.messages import (
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim.anti_entropy import tag_of
+from gossipsa.core.swim.messages import (
     DIGEST_BUCKETS,
     FINGERPRINT_BYTES,
     Ack,
@@ -34,6 +33,7 @@ from gossipsa.swim.messages import (
     Yielded,
     Yielding,
 )
+from gossipsa.identifiers import BootId, Endpoint, GatewayName
 from sim.mesh.credentials import MemberCredentials
 
 US = GatewayName("us")

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.targets import Circle
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.targets import Circle
 from sim.mesh.network import names
 
 sites_of_all = st.dictionaries(st.sampled_from(names(12)), st.sampled_from("ABC"), min_size=1)

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
+from gossipsa.core.swim.coordinates import DIMENSIONS, Coordinate, CoordinateMap, CoordinateRefusedError
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.coordinates import DIMENSIONS, Coordinate, CoordinateMap, CoordinateRefusedError
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
 from sim.mesh.network import Network, names
 from tests.swim.claims import OTHERS, THEM
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gossipsa.swim.coordinates import (
+from gossipsa.core.swim.coordinates import (
     COORDINATE_BYTES,
     DIMENSIONS,
     DISTANCE_MAX_MS,

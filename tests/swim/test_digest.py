@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.anti_entropy import VERDICTS_MAX, TableDigest, tag_of
+from gossipsa.core.swim.messages import DIGEST_BUCKETS, FINGERPRINT_BYTES, MemberState
 from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.swim.anti_entropy import VERDICTS_MAX, TableDigest, tag_of
-from gossipsa.swim.messages import DIGEST_BUCKETS, FINGERPRINT_BYTES, MemberState
 from sim.mesh.network import names
 from tests.swim.claims import BOOT, NEW_BOOT
 

@@ -5,10 +5,10 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.dissemination import PiggybackQueue, encoded_bytes
+from gossipsa.core.swim.messages import MemberState, Update
+from gossipsa.core.swim.settings import LAN
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.dissemination import PiggybackQueue, encoded_bytes
-from gossipsa.swim.messages import MemberState, Update
-from gossipsa.swim.settings import LAN
 from tests.swim.claims import OTHERS, THEM, US, claim, updates
 
 ROOM = 1_000

@@ -3,8 +3,8 @@ from __future__ import annotations
 from itertools import pairwise
 from random import Random
 
-from gossipsa.swim.anti_entropy import ASKED_MAX, ExchangeBeat
-from gossipsa.swim.settings import LAN
+from gossipsa.core.swim.anti_entropy import ASKED_MAX, ExchangeBeat
+from gossipsa.core.swim.settings import LAN
 from tests.swim.claims import OTHERS, THEM
 
 

@@ -6,10 +6,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.outputs import MemberFailed, MemberJoined, MemberLeft, MemberRestarted
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.swim.messages import MemberState
-from gossipsa.swim.outputs import MemberFailed, MemberJoined, MemberLeft, MemberRestarted
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
 from sim.mesh.network import Network, uniform_latency
 
 COUNT = 4

@@ -5,9 +5,9 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.settings import LAN, SECOND_NS
+from gossipsa.core.swim.suspicion import REFUTATION_PENALTY, RETURN_PENALTY, FlapDamping
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.settings import LAN, SECOND_NS
-from gossipsa.swim.suspicion import REFUTATION_PENALTY, RETURN_PENALTY, FlapDamping
 from tests.swim.claims import OTHERS, THEM
 
 HALF_LIFE_NS = LAN.flap_half_life_ns

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from gossipsa.core.swim.outputs import MemberFailed, MemberFlapping, MemberSteady, MemberSuspected
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.outputs import MemberFailed, MemberFlapping, MemberSteady, MemberSuspected
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
 from sim.mesh.network import Network
 
 

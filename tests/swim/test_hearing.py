@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from gossipsa.swim.outputs import MemberFailed
-from gossipsa.swim.settings import LAN, SECOND_NS
-from gossipsa.swim.suspicion import LOST_MAX, Hearing
+from gossipsa.core.swim.outputs import MemberFailed
+from gossipsa.core.swim.settings import LAN, SECOND_NS
+from gossipsa.core.swim.suspicion import LOST_MAX, Hearing
 from sim.mesh.network import Network
 
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.swim import credentials as statements
-from gossipsa.swim import messages
-from gossipsa.swim.claims import FORGERIES_PER_SECOND
-from gossipsa.swim.member import endpoint_of
-from gossipsa.swim.messages import (
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim import messages
+from gossipsa.core.swim.claims import FORGERIES_PER_SECOND
+from gossipsa.core.swim.member import endpoint_of
+from gossipsa.core.swim.messages import (
     Heard,
     IndirectAck,
     MemberState,
@@ -20,7 +19,7 @@ from gossipsa.swim.messages import (
     SwimPacket,
     Update,
 )
-from gossipsa.swim.outputs import (
+from gossipsa.core.swim.outputs import (
     ClaimsForged,
     MemberFailed,
     MemberFlapping,
@@ -34,8 +33,9 @@ from gossipsa.swim.outputs import (
     Outputs,
     Send,
 )
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
-from gossipsa.swim.swim import Swim
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
+from gossipsa.core.swim.swim import Swim
+from gossipsa.identifiers import BootId, GatewayName
 from sim.mesh.credentials import MemberCredentials, issue, member_key
 from sim.mesh.network import Network, boot_id, uniform_latency
 

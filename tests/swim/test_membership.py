@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.swim.claims import words_of
-from gossipsa.swim.member import TRANSITIONS, Change, Membership, Ruling, claim_key
-from gossipsa.swim.messages import MemberState, Update
-from gossipsa.swim.outputs import (
+from gossipsa.core.swim.claims import words_of
+from gossipsa.core.swim.member import TRANSITIONS, Change, Membership, Ruling, claim_key
+from gossipsa.core.swim.messages import MemberState, Update
+from gossipsa.core.swim.outputs import (
     MemberFailed,
     MemberJoined,
     MemberLeft,
@@ -21,7 +21,7 @@ from gossipsa.swim.outputs import (
     MemberSuspected,
     MetadataChanged,
 )
-from gossipsa.swim.settings import LAN, SECOND_NS
+from gossipsa.core.swim.settings import LAN, SECOND_NS
 from tests.swim.claims import BOOT, NEW_BOOT, OTHERS, THEM, US, claim, word_of
 
 ALIVE, SUSPECT, FAILED, LEFT = MemberState

@@ -8,8 +8,8 @@ from statistics import median
 
 import pytest
 
-from gossipsa.swim.messages import MemberState
-from gossipsa.swim.outputs import (
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.outputs import (
     MemberFailed,
     MemberHalfDead,
     MemberJoined,
@@ -19,7 +19,7 @@ from gossipsa.swim.outputs import (
     MetadataChanged,
     Stalled,
 )
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
 from sim.mesh.network import Latency, Network, boot_id, uniform_latency
 
 SITES_80_MS = uniform_latency(40)

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.messages import MemberState, Ping, SwimPacket, Update
 from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.swim.messages import MemberState, Ping, SwimPacket, Update
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 from tests.swim.claims import BOOT, claim, packets
 

@@ -3,10 +3,10 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.member import claim_key
+from gossipsa.core.swim.messages import Update
+from gossipsa.core.swim.refutation import RIVALS_MAX, YOUNG_NS, Answer, NameRivals, OwnClaim
 from gossipsa.identifiers import BootId
-from gossipsa.swim.member import claim_key
-from gossipsa.swim.messages import Update
-from gossipsa.swim.refutation import RIVALS_MAX, YOUNG_NS, Answer, NameRivals, OwnClaim
 from sim.mesh.credentials import MemberCredentials
 from tests.swim.claims import BOOT, ENDPOINT, NEW_BOOT, US, claim
 

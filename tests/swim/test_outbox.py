@@ -6,9 +6,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.identifiers import GatewayName
-from gossipsa.swim.dissemination import MESSAGE_BYTES_MAX, Outbox
-from gossipsa.swim.messages import (
+from gossipsa.core.swim.dissemination import MESSAGE_BYTES_MAX, Outbox
+from gossipsa.core.swim.messages import (
     MESSAGES_MAX,
     Fetch,
     MemberState,
@@ -22,8 +21,9 @@ from gossipsa.swim.messages import (
     SwimPacket,
     Update,
 )
-from gossipsa.swim.outputs import Send
-from gossipsa.swim.settings import LAN
+from gossipsa.core.swim.outputs import Send
+from gossipsa.core.swim.settings import LAN
+from gossipsa.identifiers import GatewayName
 from tests.swim.claims import BOOT, OTHERS, THEM, US, claim, messages, updates
 
 short_messages = messages.filter(lambda message: len(msgspec.msgpack.encode(message)) <= MESSAGE_BYTES_MAX)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.swim.outputs import MemberFailed, MemberSuspected
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
-from gossipsa.swim.suspicion import LocalHealth
+from gossipsa.core.swim.outputs import MemberFailed, MemberSuspected
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
+from gossipsa.core.swim.suspicion import LocalHealth
 from sim.mesh.crowd import Crowd
 
 

@@ -2,10 +2,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from gossipsa.core.swim.messages import IndirectAck, Message, Nack, Ping, PingRequest
+from gossipsa.core.swim.probe import OUTSTANDING_MAX, REQUESTERS_MAX, RESTARTS_MAX, Post, Probe, Prober
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.messages import IndirectAck, Message, Nack, Ping, PingRequest
-from gossipsa.swim.probe import OUTSTANDING_MAX, REQUESTERS_MAX, RESTARTS_MAX, Post, Probe, Prober
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
 from tests.swim.claims import BOOT, OTHERS, THEM
 
 WAIT_NS = 50 * MILLISECOND_NS

@@ -6,10 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.identifiers import GatewayName
-from gossipsa.swim.messages import MemberState
-from gossipsa.swim.outputs import MemberFailed, MemberHalfDead, MemberSuspected, MemberWhole
-from gossipsa.swim.reachability import (
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.outputs import MemberFailed, MemberHalfDead, MemberSuspected, MemberWhole
+from gossipsa.core.swim.reachability import (
     ANSWERS_TO_OPEN,
     LAPSES_TO_CLOSE,
     RECENT_NS,
@@ -19,7 +18,8 @@ from gossipsa.swim.reachability import (
     Transport,
     Way,
 )
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
+from gossipsa.identifiers import GatewayName
 from sim.mesh.network import Network
 from tests.swim.claims import OTHERS, THEM
 

@@ -4,12 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim import credentials as statements
+from gossipsa.core.swim.member import claim_key
+from gossipsa.core.swim.messages import INCARNATION_MAX, MemberState
+from gossipsa.core.swim.refutation import REFUTATIONS_BURST, RESTART_STEP, OwnClaim
+from gossipsa.core.swim.settings import SECOND_NS
 from gossipsa.errors import ConfigurationError
-from gossipsa.swim import credentials as statements
-from gossipsa.swim.member import claim_key
-from gossipsa.swim.messages import INCARNATION_MAX, MemberState
-from gossipsa.swim.refutation import REFUTATIONS_BURST, RESTART_STEP, OwnClaim
-from gossipsa.swim.settings import SECOND_NS
 from sim.mesh.credentials import MemberCredentials
 from tests.swim.claims import BOOT, ENDPOINT, NEW_BOOT, OTHERS, THEM, US, claim, incarnations
 

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
+from gossipsa.core.swim.reunion import ReunionBeat, SeedCalls
+from gossipsa.core.swim.settings import LAN, SECOND_NS
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.reunion import ReunionBeat, SeedCalls
-from gossipsa.swim.settings import LAN, SECOND_NS
 from tests.swim.claims import OTHERS
 
 

@@ -5,8 +5,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.targets import ShuffledRing
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.targets import ShuffledRing
 from sim.mesh.network import names
 
 

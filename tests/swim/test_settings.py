@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
+from gossipsa.core.swim.messages import UPDATES_MAX
+from gossipsa.core.swim.settings import LAN, LOCAL, NOT_NEGATIVE, POSITIVE, PROFILES, RELATIONS, WAN
 from gossipsa.errors import ConfigurationError
-from gossipsa.swim.messages import UPDATES_MAX
-from gossipsa.swim.settings import LAN, LOCAL, NOT_NEGATIVE, POSITIVE, PROFILES, RELATIONS, WAN
 
 IMPOSSIBLE: dict[str, dict[str, object]] = {
     "members_max must lie": {"members_max": 1},

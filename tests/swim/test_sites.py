@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.swim.targets import FAR_EVERY, SiteRings
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.targets import FAR_EVERY, SiteRings
 from sim.mesh.network import names
 
 HERE = "here"

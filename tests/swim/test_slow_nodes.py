@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
+from gossipsa.core.swim.outputs import MemberFailed, MemberSuspected
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.outputs import MemberFailed, MemberSuspected
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
 from sim.mesh.network import Network
 
 

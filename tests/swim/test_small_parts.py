@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.swim.allowance import Allowance, SenderAllowances
-from gossipsa.swim.member import RoundTrip
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
-from gossipsa.swim.suspicion import LocalHealth
+from gossipsa.core.swim.allowance import Allowance, SenderAllowances
+from gossipsa.core.swim.member import RoundTrip
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
+from gossipsa.core.swim.suspicion import LocalHealth
 from tests.swim.claims import OTHERS, THEM, US
 
 rtts_ns = st.integers(0, 2 * SECOND_NS)

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.swim.settings import LAN, SECOND_NS
-from gossipsa.swim.suspicion import Suspicion
+from gossipsa.core.swim.settings import LAN, SECOND_NS
+from gossipsa.core.swim.suspicion import Suspicion
 from tests.swim.claims import OTHERS, US, word_of
 
 MINIMUM_NS, MAXIMUM_NS = LAN.suspicion_min_ns, LAN.suspicion_max_ns

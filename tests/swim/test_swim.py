@@ -11,10 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import gossipsa.swim
-from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import GatewayName
-from gossipsa.swim.messages import (
+import gossipsa.core.swim
+from gossipsa.core.swim.messages import (
     Ack,
     DigestRequest,
     Heard,
@@ -28,7 +26,7 @@ from gossipsa.swim.messages import (
     SwimPacket,
     Update,
 )
-from gossipsa.swim.outputs import (
+from gossipsa.core.swim.outputs import (
     MemberFailed,
     MemberJoined,
     MemberRestarted,
@@ -39,8 +37,10 @@ from gossipsa.swim.outputs import (
     Stalled,
     UpdatesRefused,
 )
-from gossipsa.swim.settings import LAN, SECOND_NS
-from gossipsa.swim.swim import Swim
+from gossipsa.core.swim.settings import LAN, SECOND_NS
+from gossipsa.core.swim.swim import Swim
+from gossipsa.errors import ConfigurationError
+from gossipsa.identifiers import GatewayName
 from sim.mesh.credentials import MemberCredentials
 from sim.mesh.network import names
 from tests.swim.claims import BOOT, ENDPOINT, NEW_BOOT, OTHERS, THEM, US, claim, packets
@@ -457,7 +457,7 @@ def test_metadata_spreads_from_the_next_tick() -> None:
 
 def test_no_module_looks_at_the_clock_or_the_world() -> None:
     forbidden = {"time", "os", "socket", "trio", "secrets", "random", "datetime", "asyncio"}
-    folder = Path(gossipsa.swim.__file__).parent
+    folder = Path(gossipsa.core.swim.__file__).parent
     for module in sorted(folder.glob("*.py")):
         for node in ast.walk(ast.parse(module.read_text())):
             if isinstance(node, ast.Import):

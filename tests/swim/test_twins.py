@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from gossipsa.core.swim.outputs import MemberFailed, MemberRestarted, NameClash, NameLost, Send
+from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
+from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.outputs import MemberFailed, MemberRestarted, NameClash, NameLost, Send
-from gossipsa.swim.settings import MILLISECOND_NS, SECOND_NS
-from gossipsa.swim.swim import Swim
 from sim.mesh.network import Host, Network, boot_id
 
 

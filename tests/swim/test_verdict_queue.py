@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from gossipsa.core.swim.suspicion import OUTDATED_MAX, VerdictQueue
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.suspicion import OUTDATED_MAX, VerdictQueue
 
 NAMES = st.sampled_from([GatewayName(f"gw{index}") for index in range(6)])
 

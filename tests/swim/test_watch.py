@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from gossipsa.swim.settings import LAN, SwimSettings
-from gossipsa.swim.targets import WatchList
+from gossipsa.core.swim.settings import LAN, SwimSettings
+from gossipsa.core.swim.targets import WatchList
 from sim.mesh.network import names
 from tests.swim.claims import OTHERS
 

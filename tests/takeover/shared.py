@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from random import Random
 
-from gossipsa.calls.told_addresses import ToldAddresses
-from gossipsa.core.outbox import Outbox
-from gossipsa.core.peers import Peers
-from gossipsa.core.settings import GatewaySettings, ReplicationSettings
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.notices import Notices
+from gossipsa.core.failover.part import Shared
+from gossipsa.core.failover.told_addresses import ToldAddresses
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.swim.settings import LAN
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import Holder, IpAddress
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.store import RecordStore
-from gossipsa.swim.settings import LAN
-from gossipsa.takeover.cases import Cases
-from gossipsa.takeover.notices import Notices
-from gossipsa.takeover.part import Shared
 from tests.client_states import GATEWAY
 
 

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from gossipsa.core import joint_rules
-from gossipsa.takeover.states import TRANSITIONS
+from gossipsa.core.failover.states import TRANSITIONS
 
 PAGE = Path(__file__).parents[2] / "docs" / "internals" / "failover.md"
 

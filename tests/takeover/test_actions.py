@@ -1,6 +1,6 @@
 """A running gateway has exactly the state actions that the table lists."""
 
-from gossipsa.takeover.states import ACTIONS, State
+from gossipsa.core.failover.states import ACTIONS, State
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from random import Random
 
+from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordVersion
+from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
-from gossipsa.replication.messages import AcknowledgeRecords, PutRecords, RecordVersion
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.takeover.announcer import Announcer
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

@@ -5,10 +5,10 @@ from random import Random
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from gossipsa.core.failover import cases as module
+from gossipsa.core.failover.case import Attempt, Call, Case, Handover, Installed, Whereabouts
+from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.identifiers import ClientId
-from gossipsa.takeover import cases as module
-from gossipsa.takeover.case import Attempt, Call, Case, Handover, Installed, Whereabouts
-from gossipsa.takeover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import ME, OTHER, RIVAL, AllLive

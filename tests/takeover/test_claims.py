@@ -1,13 +1,13 @@
 """Whom a taker awaits."""
 
+from gossipsa.core.failover import claims as module
+from gossipsa.core.failover.case import Attempt
+from gossipsa.core.failover.dead_gateways import DeadGateways
+from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.turns import Turns
+from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, Verdict
 from gossipsa.identifiers import BootId, GatewayName, Holder
-from gossipsa.takeover import claims as module
-from gossipsa.takeover.case import Attempt
-from gossipsa.takeover.dead_gateways import DeadGateways
-from gossipsa.takeover.messages import AnswerClaims, Claim, ClaimAnswer, Verdict
-from gossipsa.takeover.numbers import TakerNumbers
-from gossipsa.takeover.states import Event, State
-from gossipsa.takeover.turns import Turns
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive
 

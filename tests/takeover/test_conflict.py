@@ -7,21 +7,27 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.effects import RemoveClient, Report
+from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.failover.case import Rival
+from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
+from gossipsa.core.failover.installing import Removals
+from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.numbers import PacedRekeys
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.model.effects import RemoveClient, Report
+from gossipsa.core.model.failover_messages import (
+    AnnounceOwnership,
+    AnswerOffers,
+    CloseWindows,
+    OfferOutcome,
+    Ownership,
+)
+from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.message_ids.used import UsedMessageIds
-from gossipsa.message_ids.windows import IkeWindows
-from gossipsa.replication.messages import CounterUpdate, RecordVersion
-from gossipsa.replication.owned_record import OwnedRecord
-from gossipsa.replication.sent_request import SentRequest
-from gossipsa.takeover.announcer import Announcer
-from gossipsa.takeover.case import Rival
-from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
-from gossipsa.takeover.installing import Removals
-from gossipsa.takeover.messages import AnnounceOwnership, AnswerOffers, CloseWindows, OfferOutcome, Ownership
-from gossipsa.takeover.numbers import PacedRekeys
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 

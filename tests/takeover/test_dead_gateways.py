@@ -7,13 +7,13 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.effects import ProbeIke, Report
+from gossipsa.core.failover.dead_gateways import DeadGateways
+from gossipsa.core.failover.turns import Turns
+from gossipsa.core.model.effects import ProbeIke, Report
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.obstacles import Obstacle
-from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover.dead_gateways import DeadGateways
-from gossipsa.takeover.turns import Turns
 from tests.client_states import GATEWAY, make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

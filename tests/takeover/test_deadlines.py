@@ -1,8 +1,8 @@
 """One heap for all that clients wait for."""
 
+from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.cases import Deadlines, Due
 from gossipsa.identifiers import ClientId
-from gossipsa.takeover.case import Case
-from gossipsa.takeover.cases import Deadlines, Due
 
 ONE, OTHER = Case(ClientId(b"one")), Case(ClientId(b"other"))
 

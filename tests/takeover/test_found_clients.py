@@ -7,13 +7,13 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.doors.open_doors import OpenDoors
+from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS
+from gossipsa.core.failover.connections import Connections
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.open_doors import OpenDoors
+from gossipsa.core.failover.own_clients import OwnClients
+from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import ClientId
-from gossipsa.replication.messages import RecordVersion
-from gossipsa.takeover.conflict import FRESH_NS, PATIENCE_NS
-from gossipsa.takeover.connections import Connections
-from gossipsa.takeover.coordinator import Coordinator
-from gossipsa.takeover.own_clients import OwnClients
 from tests.client_states import make_client_state
 from tests.takeover.test_conflict import CLIENT, RIVAL, SPOKE_NS, Owner
 

@@ -7,13 +7,13 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.calls.redirect import SendRedirect
-from gossipsa.calls.told_addresses import ToldAddresses
-from gossipsa.core import inputs
-from gossipsa.core.effects import InstallClient, ProbeIke
+from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.failover.told_addresses import ToldAddresses
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import InstallClient, ProbeIke
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import BootId, Epoch, Holder
 from gossipsa.ikev2.nat_detection import NatCondition
-from gossipsa.replication.record import ClientRecord
 from tests.movability.test_protection import ANN, OWNER, PRIVATE, STANDBY, Pair
 
 PUBLIC = {OWNER: IPv4Address("198.51.100.10"), STANDBY: IPv4Address("198.51.100.20")}

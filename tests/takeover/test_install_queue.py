@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from gossipsa.core.failover.turns import InstallQueue
 from gossipsa.identifiers import ClientId
-from gossipsa.takeover.turns import InstallQueue
 
 CLIENTS = [ClientId(bytes([number]) * 16) for number in range(8)]
 _clients = st.sampled_from(CLIENTS)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.core.effects import ActivateClient, Effect, InstallClient, SendIke
-from gossipsa.core.inputs import ClientInstalled, IkeReceived
+from gossipsa.core.model.effects import ActivateClient, Effect, InstallClient, SendIke
+from gossipsa.core.model.inputs import ClientInstalled, IkeReceived
 from tests.bench.state.linked_cores import LinkedCores
 from tests.bench.state.planning import OWNER, TAKER, mesh_with_clients
 from tests.calls.test_redirect import Client

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from gossipsa.core.settings import TakeoverSettings
+from gossipsa.core.failover.dead_gateways import IkeLiveness, IkeVerdict
+from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import GatewayName
-from gossipsa.takeover.dead_gateways import IkeLiveness, IkeVerdict
 
 MS = 1_000_000
 SETTINGS = TakeoverSettings()

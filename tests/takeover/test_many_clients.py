@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from itertools import islice
 
-from gossipsa.core.effects import InstallClient, Report
-from gossipsa.core.inputs import ClientFailed, ClientInstalled
+from gossipsa.core.model.effects import InstallClient, Report
+from gossipsa.core.model.inputs import ClientFailed, ClientInstalled
 from gossipsa.identifiers import ClientId
 from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients
 

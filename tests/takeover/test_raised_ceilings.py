@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.effects import RekeyChild
-from gossipsa.core.inputs import PacketLimitReached
+from gossipsa.core.failover.numbers import RaisedCeilings
+from gossipsa.core.model.effects import RekeyChild
+from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
-from gossipsa.takeover.numbers import RaisedCeilings
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

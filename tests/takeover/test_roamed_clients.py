@@ -6,8 +6,15 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from gossipsa.core.effects import ActivateClient, CloseWindow, Effect, InstallClient, RemoveClient, SendIke
-from gossipsa.core.inputs import ClientActivated, ClientInstalled, ClientRemoved, IkeReceived, Input
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    CloseWindow,
+    Effect,
+    InstallClient,
+    RemoveClient,
+    SendIke,
+)
+from gossipsa.core.model.inputs import ClientActivated, ClientInstalled, ClientRemoved, IkeReceived, Input
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import SaCounters
 from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients

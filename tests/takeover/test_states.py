@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.takeover.states import AT_TARGET, IN_MOVE, IN_TAKEOVER, PAST_CLAIM, TRANSITIONS, Event, State
+from gossipsa.core.failover.states import (
+    AT_TARGET,
+    IN_MOVE,
+    IN_TAKEOVER,
+    PAST_CLAIM,
+    TRANSITIONS,
+    Event,
+    State,
+)
 
 ENDS = {State.OURS, State.KEPT}
 

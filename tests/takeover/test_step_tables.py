@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from gossipsa.takeover.states import TRANSITIONS
+from gossipsa.core.failover.states import TRANSITIONS
 from tests.takeover.step_tables import PAGE, with_tables
 
 ROOT = PAGE.parents[2]

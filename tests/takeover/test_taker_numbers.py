@@ -7,12 +7,12 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.core.failover.case import Attempt
+from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
-from gossipsa.replication.record import ClientRecord, KeyNumbers
-from gossipsa.takeover.case import Attempt
-from gossipsa.takeover.messages import CeilingClaim, ClientClaim
-from gossipsa.takeover.numbers import TakerNumbers
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

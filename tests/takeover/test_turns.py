@@ -8,11 +8,11 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.core.failover import turns
+from gossipsa.core.failover.turns import Turns, Unbegun
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
-from gossipsa.replication.messages import RecordCopy
-from gossipsa.replication.record import ClientRecord
-from gossipsa.takeover import turns
-from gossipsa.takeover.turns import Turns, Unbegun
 from tests.client_states import make_client_state
 from tests.takeover.shared import make_shared
 from tests.takeover.test_conflict import AllLive

@@ -11,10 +11,10 @@ import msgspec
 import pytest
 
 import gossipsa
+from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.part import Part
 from gossipsa.core.parts import Parts
-from gossipsa.takeover.case import Case
-from gossipsa.takeover.cases import Cases
-from gossipsa.takeover.part import Part
 
 ROOT = Path(gossipsa.__file__).parent
 HOME = Case.end_ownership.__globals__

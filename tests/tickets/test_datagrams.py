@@ -5,11 +5,8 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.doors.knock import Knock, decode_answer, decode_knock
-from gossipsa.identifiers import GatewayName
-from gossipsa.ikev2.header import decode_header
-from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.tickets.datagrams import (
+from gossipsa.core.model.knock import Knock, decode_answer, decode_knock
+from gossipsa.core.model.ticket_datagrams import (
     TICKET_BYTES_MAX,
     BringTicket,
     ClearMessage,
@@ -32,6 +29,9 @@ from gossipsa.tickets.datagrams import (
     seal,
     sign_resume,
 )
+from gossipsa.identifiers import GatewayName
+from gossipsa.ikev2.header import decode_header
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire.signing import SigningKey
 
 ABOUT = Knock(IkeSpis(b"initiate", b"respond!"), 0xC1234567)

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
+from gossipsa.core.model.ticket_datagrams import mark_of
+from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, KEY_RENEWAL_NS, GivenKeys
 from gossipsa.identifiers import BootId, GatewayName, Holder
-from gossipsa.tickets.datagrams import mark_of
-from gossipsa.tickets.given_keys import KEY_LIFE_NS, KEY_RENEWAL_NS, GivenKeys
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import SERIAL_BYTES

@@ -6,13 +6,10 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from gossipsa.core.effects import SendIke
-from gossipsa.core.inputs import ClientChanged
-from gossipsa.doors.knock import Knock
-from gossipsa.identifiers import ClientId, Endpoint, Secret
-from gossipsa.ikev2.sa_keys import child_keys_of
-from gossipsa.ipsec.security_association import ClientState, IkeSpis
-from gossipsa.tickets.datagrams import (
+from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.ticket_datagrams import (
     Fetch,
     Issued,
     channel_key,
@@ -21,7 +18,10 @@ from gossipsa.tickets.datagrams import (
     peek_datagram,
     seal,
 )
-from gossipsa.tickets.resuming import HeardOfTicket
+from gossipsa.core.tickets.resuming import HeardOfTicket
+from gossipsa.identifiers import ClientId, Endpoint, Secret
+from gossipsa.ikev2.sa_keys import child_keys_of
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from tests.bench.state.linked_cores import LinkedCores
 from tests.bench.state.planning import OTHER, OWNER, TAKER, mesh_with_clients
 from tests.tickets.test_ticket import HELPER, long_state

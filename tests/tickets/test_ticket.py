@@ -6,13 +6,9 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, Secret
-from gossipsa.ipsec.security_association import ClientState, Identity
-from gossipsa.ipsec.traffic_selector import TrafficSelector
-from gossipsa.replication.record import ClientRecord
-from gossipsa.replication.sent_request import SentRequest
-from gossipsa.tickets.datagrams import TICKET_BYTES_MAX
-from gossipsa.tickets.ticket import (
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.ticket import (
     SALT_BYTES,
     SEED_BYTES,
     TicketBody,
@@ -22,6 +18,10 @@ from gossipsa.tickets.ticket import (
     record_of,
     write_ticket,
 )
+from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, Secret
+from gossipsa.ipsec.security_association import ClientState, Identity
+from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.client_states import make_client_state
 
 OWNER = Holder(GatewayName("frankfurt-1"), BootId(b"b" * 16))

@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from gossipsa.mesh.message_codec import read_message, write_message
-from gossipsa.replication.messages import PutRecords
+from gossipsa.core.mesh.message_codec import read_message, write_message
+from gossipsa.core.model.replication_messages import PutRecords
 from tests.vectors import level_1
 
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from gossipsa.swim import messages
+from gossipsa.core.swim import messages
 from gossipsa.wire.authority import AuthorityError
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys

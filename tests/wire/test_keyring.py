@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from gossipsa.core.swim.credentials import Credentials
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import GatewayName
-from gossipsa.swim.credentials import Credentials
 from gossipsa.wire import keyring as keyring_module
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.codec import encode

@@ -8,9 +8,9 @@ from typing import ClassVar
 import msgspec
 import pytest
 
-from gossipsa.mesh.mesh_message import METADATA_DECODER, GatewayMetadata, Gossip, MeshMessage
-from gossipsa.mesh.message_codec import read_message, write_message
-from gossipsa.swim.messages import Ping, SwimPacket
+from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata, Gossip, MeshMessage
+from gossipsa.core.mesh.message_codec import read_message, write_message
+from gossipsa.core.swim.messages import Ping, SwimPacket
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.levels import LEVEL, NotAtLevelError, encode_at, fits, kinds_in
 from tests.vectors import level_1

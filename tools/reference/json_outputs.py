@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gossipsa.addresses.status import AddressStatus
 from gossipsa.cli.checking import Checked
 from gossipsa.cli.draining import Progress
 from gossipsa.cli.found_client import FoundClient
@@ -18,8 +17,8 @@ from gossipsa.cli.real_rehearsal import RealRehearsal
 from gossipsa.cli.status import StatusReport
 from gossipsa.cli.trust_handover import Handover
 from gossipsa.client.report import ClientReport
-from gossipsa.diagnosis.mesh_diagnosis import Diagnosis
-from gossipsa.status import ClientStatus, Happening, Rehearsal
+from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
+from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal
 
 
 class WithTime(msgspec.Struct):

@@ -11,19 +11,18 @@ from typing import Any
 
 import msgspec
 
-from gossipsa import status
-from gossipsa.addresses.status import AddressStatus
+from gossipsa import examination, status
 from gossipsa.cli.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
+from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.daemon.admin import REQUEST_BYTES_MAX, Request
 from gossipsa.daemon.admin_operations import OPERATIONS, Operation
 from gossipsa.daemon.event_log import EventLine
 from gossipsa.daemon.gateway_answers import Events, Found, Takeovers
+from gossipsa.daemon.health.conditions import Condition, Reason
+from gossipsa.daemon.health.summary import Health
 from gossipsa.daemon.mesh_questions import MeshAnswer
-from gossipsa.diagnosis import examination
-from gossipsa.health.conditions import Condition, Reason
-from gossipsa.health.summary import Health
-from gossipsa.replication.obstacles import Obstacle
+from gossipsa.status import AddressStatus
 from tools.reference import json_outputs
 from tools.reference.docstrings import UndocumentedError, class_text, field_text
 from tools.reference.json_outputs import OUTPUTS, Output

@@ -5,11 +5,7 @@ from __future__ import annotations
 import os
 from ipaddress import IPv4Address
 
-from gossipsa.core.settings import ReplicationSettings
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
-from gossipsa.replication.audit import Audited, Auditor
-from gossipsa.replication.lane_ledger import LaneLedger
-from gossipsa.replication.messages import (
+from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
     AskCells,
     AskVersions,
@@ -18,9 +14,13 @@ from gossipsa.replication.messages import (
     RecordVersion,
     ShardDifference,
 )
-from gossipsa.replication.replicator import Replicator
-from gossipsa.replication.shards import SHARD_COUNT
-from gossipsa.replication.store import RecordStore
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.audit import Audited, Auditor
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
 from gossipsa.wire.codec import encode
 from gossipsa.wire.sessions import OVERHEAD_BYTES
 from tests.bench.state.clients import make_client

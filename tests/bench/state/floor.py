@@ -9,10 +9,17 @@ from collections.abc import Callable, Sequence
 
 from nacl import bindings
 
+from gossipsa.core.model.failover_messages import (
+    AnswerClaims,
+    CeilingClaim,
+    Claim,
+    ClaimAnswer,
+    ClientClaim,
+    Verdict,
+)
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
+from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordCopy, RecordVersion
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
-from gossipsa.replication.messages import AcknowledgeRecords, PutRecords, RecordCopy, RecordVersion
-from gossipsa.replication.record import ClientRecord, KeyNumbers
-from gossipsa.takeover.messages import AnswerClaims, CeilingClaim, Claim, ClaimAnswer, ClientClaim, Verdict
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.clients import make_client
 from tests.bench.state.figures import Floor

@@ -21,8 +21,8 @@ from pathlib import Path
 import msgspec
 import trio
 
-from gossipsa.config import load_configuration
-from gossipsa.core.effects import (
+from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.effects import (
     AdoptClients,
     CloseStream,
     Effect,
@@ -32,8 +32,7 @@ from gossipsa.core.effects import (
     SendDatagram,
     SendFrame,
 )
-from gossipsa.core.gateway import Gateway
-from gossipsa.core.inputs import (
+from gossipsa.core.model.inputs import (
     ClientChanged,
     ClientsAdopted,
     IkeDaemonStarted,
@@ -43,6 +42,7 @@ from gossipsa.core.inputs import (
 )
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.collector import freeze_survivors
+from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.run_loop import RunLoop

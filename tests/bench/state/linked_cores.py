@@ -9,9 +9,9 @@ from heapq import heappop, heappush
 from ipaddress import IPv4Address
 from random import Random
 
-from gossipsa.core.effects import AdoptClients, Effect, SendDatagram, SendFrame
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.inputs import (
+from gossipsa.core.model.effects import AdoptClients, Effect, SendDatagram, SendFrame
+from gossipsa.core.model.inputs import (
     ClientsAdopted,
     DatagramReceived,
     FrameReceived,
@@ -20,9 +20,9 @@ from gossipsa.core.inputs import (
     Started,
     TimerDue,
 )
-from gossipsa.core.settings import AddressSettings, GatewaySettings
+from gossipsa.core.model.settings import AddressSettings, GatewaySettings
+from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.swim.settings import SwimSettings
 from gossipsa.wire.keyring import Keyring
 from tests.authorities import NOW_S, TRUST, identity_of, keys_of
 

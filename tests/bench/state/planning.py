@@ -8,11 +8,12 @@ from ipaddress import IPv4Address
 from random import Random
 
 from examples.demo.client_states import Draw, invent_client
-from gossipsa.core.effects import InstallClient, Report
-from gossipsa.core.inputs import ClientChanged, ClientDeleted
+
+from gossipsa.core.model.effects import InstallClient, Report
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted
+from gossipsa.core.model.shards import SHARD_COUNT, shard_of
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.replication.shards import SHARD_COUNT, shard_of
 from tests.bench.state.figures import Planning
 from tests.bench.state.linked_cores import LinkedCores, Step
 

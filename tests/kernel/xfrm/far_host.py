@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import IPv4Address
 
-from gossipsa.kernel.backend import NewSa, SaId
-from gossipsa.kernel.xfrm.algorithms import algorithm_attributes
+from gossipsa.backends.kernel.backend import NewSa, SaId
+from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
 from tests.kernel.rigs import run
 from tests.kernel.samples import GCM_KEY, gcm_sa
 

@@ -10,29 +10,27 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.ipsec.replay_window import ReplayWindow
-from gossipsa.ipsec.security_association import IpsecMode
-from gossipsa.kernel.backend import PacketLimitReached, SaId
-from gossipsa.kernel.xfrm.expiry import decode_expire
-from gossipsa.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.kernel.xfrm.messages import encode
-from gossipsa.kernel.xfrm.netlink import (
+from gossipsa.backends.kernel.backend import PacketLimitReached, SaId
+from gossipsa.backends.kernel.xfrm.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
+from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.netlink import (
     NetlinkFormatError,
     Refusal,
     read_answer,
     split_attributes,
     split_messages,
 )
-from gossipsa.kernel.xfrm.policies import decode_own_policy, decode_policy_record
-from gossipsa.kernel.xfrm.routes import decode_attached_network, decode_next_hop, decode_own_route
-from gossipsa.kernel.xfrm.sa_record import (
+from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
+from gossipsa.backends.kernel.xfrm.routes import decode_attached_network, decode_next_hop, decode_own_route
+from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_kernel_sa,
     decode_mark,
     decode_sa_record,
     ring_of_legacy_bitmap,
 )
-from gossipsa.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
+from gossipsa.backends.kernel.xfrm.uapi import (
     Algorithm,
     Mark,
     MessageType,
@@ -42,7 +40,9 @@ from gossipsa.kernel.xfrm.uapi import (
     UserSaInfo,
     pack_address,
 )
-from gossipsa.kernel.xfrm.udp_header import UdpHeaderError
+from gossipsa.backends.kernel.xfrm.udp_header import UdpHeaderError
+from gossipsa.ipsec.replay_window import ReplayWindow
+from gossipsa.ipsec.security_association import IpsecMode
 from tests.kernel.samples import CLIENT, GATEWAY, GCM_KEY
 from tests.kernel.xfrm.vectors import read_vectors
 

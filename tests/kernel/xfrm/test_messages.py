@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from gossipsa.kernel.xfrm.messages import MESSAGE_CLASSES, encode
-from gossipsa.kernel.xfrm.netlink import NLM_F_ACK, NLM_F_REPLACE
-from gossipsa.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm.messages import MESSAGE_CLASSES, encode
+from gossipsa.backends.kernel.xfrm.netlink import NLM_F_ACK, NLM_F_REPLACE
+from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     STATE_AF_UNSPEC,
     STATE_ESN,

@@ -6,8 +6,8 @@ from socket import AF_INET, AF_INET6
 
 import pytest
 
-from gossipsa.kernel.xfrm import offload_modules
-from gossipsa.kernel.xfrm.offload_modules import built_in_modules, had_segmentation, has_segmentation
+from gossipsa.backends.kernel.xfrm import offload_modules
+from gossipsa.backends.kernel.xfrm.offload_modules import built_in_modules, had_segmentation, has_segmentation
 
 
 @pytest.fixture

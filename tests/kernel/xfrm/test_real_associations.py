@@ -6,15 +6,15 @@ import time
 
 import trio
 
+from gossipsa.backends.kernel.backend import PacketLimitReached, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, split_messages
+from gossipsa.backends.kernel.xfrm.preload import COMMON_CIPHERS, preload_ciphers
+from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
+from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
+from gossipsa.backends.kernel.xfrm.uapi import Group, MessageType, UserSaInfo, UserSaInfoField, pack_address
 from gossipsa.ipsec.replay_window import ReplayWindow
-from gossipsa.kernel.backend import PacketLimitReached, SaId, SetNumbers, SetPacketLimit
-from gossipsa.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.kernel.xfrm.messages import encode
-from gossipsa.kernel.xfrm.netlink import NETLINK_XFRM, split_messages
-from gossipsa.kernel.xfrm.preload import COMMON_CIPHERS, preload_ciphers
-from gossipsa.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
-from gossipsa.kernel.xfrm.sa_record import decode_usersa_info
-from gossipsa.kernel.xfrm.uapi import Group, MessageType, UserSaInfo, UserSaInfoField, pack_address
 from tests.kernel.rigs import XfrmRig, find, run
 from tests.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, cbc_sa, gcm_sa
 

@@ -10,10 +10,10 @@ from ipaddress import IPv4Address, ip_network
 
 import pytest
 
-from gossipsa.kernel.backend import ClientRoute, OutboundBlock
-from gossipsa.kernel.xfrm.departures import GUARDED_S
-from gossipsa.kernel.xfrm.guard_tables import DEVICE
-from gossipsa.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
+from gossipsa.backends.kernel.xfrm.departures import GUARDED_S
+from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
 from tests.kernel.rigs import XfrmRig, run
 from tests.kernel.samples import CLIENT, GATEWAY, GATEWAY6, INNER, gcm_sa, selector
 from tests.kernel.xfrm.test_real_policies import FORWARDED_SOURCE, forwards, policies

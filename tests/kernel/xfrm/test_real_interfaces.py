@@ -8,9 +8,9 @@ from unittest import mock
 
 import pytest
 
-from gossipsa.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
-from gossipsa.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from tests.kernel.rigs import UNDER_TEST, WITH_ESP, XfrmRig, run
 from tests.kernel.samples import CLIENT, GATEWAY, INNER, selector
 from tests.kernel.xfrm.test_real_policies import policies

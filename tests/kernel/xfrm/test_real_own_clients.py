@@ -1,16 +1,16 @@
 """A real kernel keeps the SAs of a client that connected here as they are, whatever gossipsa does."""
 
-from gossipsa.core.effects import AdoptClients, Report
-from gossipsa.daemon.backends import Backends
-from gossipsa.daemon.client_installer import ClientInstaller
-from gossipsa.daemon.client_keeper import ClientKeeper
-from gossipsa.daemon.client_parts import outbound_id
+from gossipsa.backends.install.backends import Backends
+from gossipsa.backends.install.client_installer import ClientInstaller
+from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.client_parts import outbound_id
+from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.packet_limits import CREATOR_LAST
+from gossipsa.backends.kernel.backend import SetNumbers
+from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.core.model.effects import AdoptClients, Report
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.counts import Counts
-from gossipsa.daemon.number_keeper import NumberKeeper
-from gossipsa.daemon.packet_limits import CREATOR_LAST
-from gossipsa.kernel.backend import SetNumbers
-from gossipsa.kernel.direct_install import DirectInstall
 from tests.daemon.recorders import make_client
 from tests.kernel.rigs import XfrmRig, find, run
 

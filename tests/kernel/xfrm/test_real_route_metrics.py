@@ -5,8 +5,8 @@ from ipaddress import IPv6Address, ip_network
 
 import pytest
 
-from gossipsa.kernel.backend import ClientRoute
-from gossipsa.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.backend import ClientRoute
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from tests.kernel.rigs import XfrmRig, run
 from tests.kernel.samples import CLIENT, INNER
 

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.kernel.backend import SetNumbers, SetPacketLimit
-from gossipsa.kernel.xfrm.netlink import NETLINK_XFRM
-from gossipsa.kernel.xfrm.offload_modules import has_segmentation
-from gossipsa.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.kernel.xfrm.security_associations import SecurityAssociations
-from gossipsa.kernel.xfrm.segmentation import used_part
+from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM
+from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm.segmentation import used_part
 from tests.kernel.rigs import XfrmRig, find, run
 from tests.kernel.samples import INNER, gcm_sa
 from tests.kernel.xfrm.far_host import FAR, TO_FAR, far_host, highest_received, sas_near

@@ -9,15 +9,15 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa.kernel.xfrm.messages import encode
-from gossipsa.kernel.xfrm.netlink import HEADER, NETLINK_ROUTE, NETLINK_XFRM, NLM_F_REQUEST, Refusal
-from gossipsa.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.kernel.xfrm.uapi import MessageType, UserSaId
+from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.netlink import HEADER, NETLINK_ROUTE, NETLINK_XFRM, NLM_F_REQUEST, Refusal
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.uapi import MessageType, UserSaId
 
 ASK = """
 import trio
 from gossipsa.errors import KernelError
-from gossipsa.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 
 async def main():
     async with open_xfrm_kernel(XfrmSettings()):

@@ -5,8 +5,8 @@ import ipaddress
 import pytest
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from gossipsa.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.kernel.xfrm.routes import (
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.routes import (
     RTM_DELROUTE,
     RTM_GETROUTE,
     RTM_NEWROUTE,

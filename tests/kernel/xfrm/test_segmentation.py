@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm.sa_messages import encode_numbers
+from gossipsa.backends.kernel.xfrm.sa_record import SEGMENT_BYTES_MIN, SaRecord
+from gossipsa.backends.kernel.xfrm.segmentation import limited, used_part
+from gossipsa.backends.kernel.xfrm.uapi import XFRM_INF, Encapsulation, ReplayStateEsn, UserSaInfo
 from gossipsa.errors import KernelError
-from gossipsa.kernel.backend import SaId, SetNumbers, SetPacketLimit
-from gossipsa.kernel.xfrm.sa_messages import encode_numbers
-from gossipsa.kernel.xfrm.sa_record import SEGMENT_BYTES_MIN, SaRecord
-from gossipsa.kernel.xfrm.segmentation import limited, used_part
-from gossipsa.kernel.xfrm.uapi import XFRM_INF, Encapsulation, ReplayStateEsn, UserSaInfo
 from tests.kernel.samples import CLIENT
 
 OUT = SaId(7, CLIENT)

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
 
-from gossipsa.kernel.backend import SaId
-from gossipsa.kernel.xfrm.tunnel_interfaces import (
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
     Carrier,
     NoInterfaceError,
     TunnelInterface,
     decode_tunnel_interface,
     interface_for,
 )
-from gossipsa.kernel.xfrm.uapi import Mark
+from gossipsa.backends.kernel.xfrm.uapi import Mark
 from tests.kernel.samples import CLIENT, GATEWAY
 
 _HEADER_BYTES = 16

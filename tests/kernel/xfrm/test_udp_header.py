@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends.kernel.xfrm.udp_header import UdpHeaderError, build_datagram, read_datagram
 from gossipsa.identifiers import Endpoint
-from gossipsa.kernel.xfrm.udp_header import UdpHeaderError, build_datagram, read_datagram
 
 PORTS = st.integers(1, 65535)
 

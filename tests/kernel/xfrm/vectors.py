@@ -4,7 +4,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.kernel.xfrm.uapi import Attribute
+from gossipsa.backends.kernel.xfrm.uapi import Attribute
 
 
 class Vector(NamedTuple):

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.address_means.host import HostAddresses
-from gossipsa.address_means.route import Route
+from gossipsa.backends.addresses.host import HostAddresses
+from gossipsa.backends.addresses.route import Route
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.network import Node, Port, Switch, build

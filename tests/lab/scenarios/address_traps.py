@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from gossipsa.address_means import host
-from gossipsa.addresses.paths import Paths
-from gossipsa.moves.calls_back import CallsBack
+from gossipsa.backends.addresses import host
+from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.failover.calls_back import CallsBack
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory

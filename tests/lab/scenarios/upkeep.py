@@ -6,8 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from gossipsa.config import admin_socket_of
 from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import admin_socket_of
 from tests.bench.takeover import timed_gateway
 from tests.lab import topology
 from tests.lab.crowd import Crowd

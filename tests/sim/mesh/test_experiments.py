@@ -6,9 +6,16 @@ from functools import cache
 
 import pytest
 
-from gossipsa.swim.messages import DigestReply, DigestRequest, Fetch, StateReply, StateRequest, SwimPacket
-from gossipsa.swim.outputs import MemberFailed
-from gossipsa.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
+from gossipsa.core.swim.messages import (
+    DigestReply,
+    DigestRequest,
+    Fetch,
+    StateReply,
+    StateRequest,
+    SwimPacket,
+)
+from gossipsa.core.swim.outputs import MemberFailed
+from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS, SwimSettings
 from sim.mesh import detection, healing, idle, starvation
 from sim.mesh.experiment import settled, sites_of
 from sim.mesh.network import Network, names

@@ -19,9 +19,9 @@ from pathlib import Path
 sys.path.insert(0, "")
 
 from gossipsa.cli import main
+from gossipsa.daemon.state_files import write_called_owners, write_drained, write_members, write_trust_list
 from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
 from gossipsa.key_files import read_trust_list
-from gossipsa.state_files import write_called_owners, write_drained, write_members, write_trust_list
 from gossipsa.wire.codec import encode
 
 _DAYS = "36500"

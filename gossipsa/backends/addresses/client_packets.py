@@ -1,0 +1,154 @@
+"""Detects that clients send to a service address: plain ESP, ESP in UDP, or NAT keepalives.
+
+Raw sockets receive copies of incoming packets. They are open only while the core waits for clients, and a
+filter passes only packets from those clients' addresses.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+import struct
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any
+
+import trio
+
+from gossipsa.backends.kernel.xfrm.ike_sockets import Instruction, open_raw_socket
+from gossipsa.backends.kernel.xfrm.uapi import family_of, unpack_address
+from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
+from gossipsa.core.model.inputs import Input
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import Endpoint, IpAddress
+
+logger = logging.getLogger(__name__)
+
+_IKE_PORTS = (500, 4500)
+_SOURCES_MAX = 1_000
+"""Addresses per filter, half of what would fit. Further clients are watched once others have been heard."""
+_AT_ONCE_MAX = 64
+_PAUSE_S = 0.02
+"""Pause between reads. One packet per client is enough, so it does not matter if the socket overflows."""
+_READ_BYTES = 128
+_IPV6_PKTINFO = 50
+_PORTS = struct.Struct("!HH")
+
+_LOAD_WORD = 0x20  # BPF_LD | BPF_W | BPF_ABS
+_JUMP_EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
+_RETURN = 0x06  # BPF_RET | BPF_K
+_NETWORK_HEADER = 0x100000000 - 0x100000  # SKF_NET_OFF
+_SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
+"""Offset in the IP header of the source address, or for IPv6 of its last four bytes."""
+
+
+class ClientPackets:
+    """Carries out the effect `ListenForClients`.
+
+    Args:
+        tell: passes an input to the core; may block.
+    """
+
+    def __init__(self, tell: Callable[[Input], Awaitable[None]]) -> None:
+        self._tell = tell
+        self._awaited: dict[IpAddress, tuple[IpAddress, ...]] = {}
+        self._changed = trio.Event()
+        self._has_warned = False
+
+    def listen(self, effect: ListenForClients) -> None:
+        """Replace the set of clients to watch for at one service address."""
+        if effect.sources:
+            self._awaited[effect.address] = effect.sources
+        else:
+            self._awaited.pop(effect.address, None)
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Listen for the awaited clients until cancelled."""
+        while True:
+            changed = self._changed = trio.Event()
+            async with trio.open_nursery() as nursery:
+                for family in (socket.AF_INET, socket.AF_INET6):
+                    sources = [
+                        source
+                        for address, sources in self._awaited.items()
+                        if family_of(address) == family
+                        for source in sources
+                    ]
+                    if sources:
+                        for protocol in (socket.IPPROTO_UDP, socket.IPPROTO_ESP):
+                            nursery.start_soon(self._hear, family, protocol, sources)
+                await changed.wait()
+                nursery.cancel_scope.cancel()
+
+    async def _hear(self, family: int, protocol: int, sources: Iterable[IpAddress]) -> None:
+        try:
+            raw = open_raw_socket(family, protocol, source_filter(family, sources))
+        except KernelError as error:
+            # Not fatal: the address's clients are still contacted once they send an IKE message.
+            if not self._has_warned:
+                logger.warning(
+                    "cannot watch for ESP packets and NAT keepalives, so clients of service addresses are "
+                    "detected only by their IKE messages: %s",
+                    error,
+                )
+            self._has_warned = True
+            return
+        if raw is None:
+            return
+        with raw:
+            while True:
+                await trio.lowlevel.wait_readable(raw)
+                heard: dict[ClientHeard, None] = {}
+                for _ in range(_AT_ONCE_MAX):
+                    try:
+                        packet, ancillary, _, sender = raw.recvmsg(_READ_BYTES, 64)
+                    except BlockingIOError:
+                        break
+                    heard.update(
+                        dict.fromkeys(decode_client_packet(family, protocol, packet, ancillary, sender))
+                    )
+                for each in heard:
+                    if each.destination.address in self._awaited:
+                        await self._tell(each)
+                await trio.sleep(_PAUSE_S)
+
+
+def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction]:
+    """Build a BPF filter that accepts packets from these addresses, comparing their last four bytes."""
+    program = [Instruction(_LOAD_WORD, 0, 0, _NETWORK_HEADER + _SOURCE_AT[socket.AddressFamily(family)])]
+    words = dict.fromkeys(int.from_bytes(source.packed[-4:], "big") for source in sources)
+    for word in list(words)[:_SOURCES_MAX]:
+        program += [Instruction(_JUMP_EQUAL, 0, 1, word), Instruction(_RETURN, 0, 0, _READ_BYTES)]
+    return [*program, Instruction(_RETURN, 0, 0, 0)]
+
+
+def decode_client_packet(
+    family: int, protocol: int, packet: bytes, ancillary: list[tuple[int, int, bytes]], sender: Any
+) -> tuple[ClientHeard, ...]:
+    """Return a packet's source and destination as `ClientHeard` inputs; none if it is malformed.
+
+    Plain ESP has no ports, so it yields one input for each port that its IKE_SA may use.
+    """
+    if family == socket.AF_INET:
+        if len(packet) < 20:
+            return ()
+        source, destination = (unpack_address(packet[at : at + 4], family) for at in (12, 16))
+        packet = packet[(packet[0] & 15) * 4 :]
+    else:
+        told = [
+            value for level, kind, value in ancillary if (level, kind) == (socket.IPPROTO_IPV6, _IPV6_PKTINFO)
+        ]
+        if not told:
+            return ()
+        source = unpack_address(socket.inet_pton(family, sender[0].partition("%")[0]), family)
+        destination = unpack_address(told[0][:16], family)
+    if protocol == socket.IPPROTO_ESP:
+        ports = [(port, port) for port in _IKE_PORTS]
+    elif len(packet) >= _PORTS.size:
+        ports = [_PORTS.unpack_from(packet)]
+    else:
+        return ()
+    return tuple(
+        ClientHeard(source=Endpoint(source, from_port), destination=Endpoint(destination, to_port))
+        for from_port, to_port in ports
+    )

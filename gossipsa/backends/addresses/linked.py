@@ -1,0 +1,87 @@
+"""Addresses that move together with a service address, like the members of a VRRP sync group.
+
+A gateway with an outside and an inside LAN needs a floating address on each: clients connect to the first,
+and the inner router sends their traffic to the second. Two service addresses could end up on different
+gateways. So only the outer one is elected, and the host that holds it also holds its linked addresses.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+
+import trio
+
+from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
+from gossipsa.backends.addresses.lan import Lan
+from gossipsa.errors import GossipsaError
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
+
+logger = logging.getLogger(__name__)
+
+
+class LinkedLan:
+    """Implements `AddressMeans` for service addresses on a LAN that have linked addresses.
+
+    A linked address is added after its service address and removed before it. A daemon that is killed
+    halfway therefore never leaves one behind on its own.
+
+    Args:
+        interface: for the service addresses. A linked address goes on the interface of its subnet.
+        links: the linked addresses of each service address.
+    """
+
+    announced_after_s = Lan.announced_after_s
+
+    def __init__(
+        self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
+    ) -> None:
+        self._service = Lan(host, interface=interface)
+        self._linked = Lan(host, interface="")
+        self._links = links
+        self._changing = trio.Lock()
+
+    async def take(self, address: IpAddress, epoch: Epoch) -> None:
+        async with self._changing:
+            was_here = await self._service.there((address,))
+            await self._service.take(address, epoch)
+            try:
+                for linked in self._links.get(address, ()):
+                    await self._linked.take(linked, epoch)
+            except GossipsaError:
+                # The next standby takes over. An address that was already here has clients, and stays.
+                if not was_here:
+                    await self._remove(address)
+                raise
+
+    async def leave(self, address: IpAddress) -> None:
+        async with self._changing:
+            await self._remove(address)
+
+    async def announce(self, address: IpAddress) -> None:
+        await self._service.announce(address)
+        for linked in self._links.get(address, ()):
+            await self._linked.announce(linked)
+
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        """Return the service addresses that the host has, and restore their missing linked addresses."""
+        async with self._changing:
+            found = await self._service.there(candidates)
+            for placed in found:
+                await self._restore(placed)
+            return found
+
+    async def _restore(self, placed: PlacedAddress) -> None:
+        wanted = self._links.get(placed.address, ())
+        present = {each.address for each in await self._linked.there(wanted)}
+        for linked in wanted:
+            if linked not in present:
+                try:
+                    await self._linked.take(linked, Epoch(placed.counter, BootId(bytes(BOOT_ID_BYTES))))
+                except GossipsaError as error:
+                    logger.warning("cannot restore %s, linked to %s: %s", linked, placed.address, error)
+
+    async def _remove(self, address: IpAddress) -> None:
+        for linked in self._links.get(address, ()):
+            await self._linked.leave(linked)
+        await self._service.leave(address)

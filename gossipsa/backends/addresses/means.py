@@ -1,0 +1,56 @@
+"""The interface of the service address backends, and the function that selects one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from gossipsa.backends.addresses.command import Command
+from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
+from gossipsa.backends.addresses.lan import Lan
+from gossipsa.backends.addresses.linked import LinkedLan
+from gossipsa.backends.addresses.route import Route
+from gossipsa.backends.addresses.settings import MeansSettings
+from gossipsa.identifiers import Epoch, IpAddress
+
+
+class AddressMeans(Protocol):
+    """A method of putting service addresses on this host and attracting their traffic."""
+
+    announced_after_s: tuple[float, ...]
+    """When to repeat the announcement, in seconds after an address was taken."""
+
+    async def take(self, address: IpAddress, epoch: Epoch) -> None:
+        """Add the address unless the host already has it, and announce it. Raises GossipsaError."""
+
+    async def leave(self, address: IpAddress) -> None:
+        """Remove the address if the host has it. Raises GossipsaError."""
+
+    async def announce(self, address: IpAddress) -> None:
+        """Repeat the announcement of an address. Raises GossipsaError."""
+
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        """Return the candidates that the host already has. Raises GossipsaError."""
+
+
+def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, table: int) -> AddressMeans:
+    """Create the backend that the settings select.
+
+    Args:
+        protocol, table: the routing protocol number and routing table for gossipsa's routes.
+    """
+    match settings.by:
+        case "route":
+            return Route(host, interface=settings.interface, protocol=protocol, table=table)
+        case "command":
+            return Command(
+                host,
+                interface=settings.interface,
+                command=settings.command,
+                timeout_s=settings.command_timeout_s,
+                attempts=settings.command_attempts,
+            )
+        case _ if settings.linked:
+            return LinkedLan(host, interface=settings.interface, links=settings.linked)
+        case _:
+            return Lan(host, interface=settings.interface)

@@ -1,0 +1,51 @@
+"""Service addresses that a routing daemon announces, for gateways that share no LAN.
+
+The address goes on a dummy device, with a route of gossipsa's protocol number. The route's metric decreases
+each time the address moves, so that routers can prefer the newer announcement. A dead gateway's announcement
+remains until its neighbours' hold timers expire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, interface_index, metric_of
+from gossipsa.identifiers import Epoch, IpAddress
+
+DEVICE = "gossipsa"
+
+
+class Route:
+    """The `AddressMeans` for `by = "route"`.
+
+    Args:
+        interface: the interface's name; empty to create a dummy device.
+        protocol, table: the routing protocol number and routing table of the routes.
+    """
+
+    announced_after_s: tuple[float, ...] = ()
+
+    def __init__(self, host: HostAddresses, *, interface: str, protocol: int, table: int) -> None:
+        self._host = host
+        self._name = interface
+        self._protocol = protocol
+        self._table = table
+
+    async def take(self, address: IpAddress, epoch: Epoch) -> None:
+        if not self._name:
+            await self._host.make_device(DEVICE)
+        index = interface_index(self._name or DEVICE)
+        metric = metric_of(epoch)
+        async with self._host.adding(address, index, epoch):
+            await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
+
+    async def leave(self, address: IpAddress) -> None:
+        # Withdraw the route first, so that packets still arriving meanwhile are answered.
+        await self._host.unroute(address, protocol=self._protocol, table=self._table)
+        await self._host.remove(address)
+
+    async def announce(self, address: IpAddress) -> None:
+        """Do nothing: the routing daemon announces the route."""
+
+    async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
+        return await self._host.among(candidates)

@@ -1,0 +1,191 @@
+"""What one client is made of in the kernel: SAs, what must be blocked, routes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+
+from gossipsa.backends.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
+from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, host_prefix
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.errors import CallerError
+from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.ipsec.security_association import ChildSa, ClientState, SaCounters, ends_of
+from gossipsa.ipsec.traffic_selector import TrafficSelector
+
+_HIGHEST_PORT = 65_535
+
+Sas = Mapping[SaId, KernelSa]
+
+SaPair = tuple[SaId, SaId]
+"""The SAs of a CHILD_SA: outbound, inbound."""
+
+Pair = tuple[Prefix, Prefix | None]
+"""The client's side of some traffic and the gateway's; None for whatever is there."""
+
+
+class UnblockableError(CallerError):
+    """A client with everything on both ends: its block would silence the gateway itself."""
+
+
+def inbound_id(state: ClientState, child: ChildSa) -> SaId:
+    """The SA from client to gateway."""
+    return SaId(child.inbound_spi, ends_of(child, state.ike_sa)[0])
+
+
+def outbound_id(state: ClientState, child: ChildSa) -> SaId:
+    """The SA from gateway to client."""
+    return SaId(child.outbound_spi, ends_of(child, state.ike_sa)[1])
+
+
+def sa_ids(state: ClientState) -> tuple[SaId, ...]:
+    """All SAs of a client; the outbound ones first, as those must be gone first."""
+    pairs = sa_pairs(state)
+    return (*[outbound for outbound, _ in pairs], *[inbound for _, inbound in pairs])
+
+
+def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
+    """What a client's CHILD_SAs carry, each pair once; its virtual addresses in any case."""
+    pairs: dict[Pair, None] = {}
+    for child in state.children:
+        local = dict.fromkeys(map(covering_prefix, child.local_selectors))
+        for remote in map(covering_prefix, child.remote_selectors):
+            for source in local:
+                if source.width == remote.width:
+                    pairs[remote, source] = None
+    carried = [remote for remote, _ in pairs]
+    for address in map(host_prefix, state.ike_sa.virtual_addresses):
+        if address not in carried and not any(remote.holds(address) for remote in carried):
+            pairs[address, None] = None
+    return tuple(pairs)
+
+
+def outbound_blocks(state: ClientState) -> tuple[OutboundBlock, ...]:
+    """What holds back all ESP towards a client: a block a pair, so that clients can share them.
+
+    Raises:
+        UnblockableError: nothing narrower than everything would do.
+    """
+    return tuple(map(block_of, _blockable(traffic_pairs(state))))
+
+
+def blocks_of(
+    states: Mapping[ClientId, ClientState],
+) -> tuple[dict[ClientId, tuple[Pair, ...]], dict[ClientId, str]]:
+    """What to block of several clients, and why those that are not among them cannot be blocked."""
+    blocks, reasons = {}, {}
+    for client, state in states.items():
+        try:
+            blocks[client] = _blockable(traffic_pairs(state))
+        except UnblockableError as error:
+            reasons[client] = str(error)
+    return blocks, reasons
+
+
+def block_of(pair: Pair) -> OutboundBlock:
+    """As the kernel is told."""
+    remote, local = pair
+    return OutboundBlock(_everything_in(remote), () if local is None else _everything_in(local))
+
+
+def client_networks(state: ClientState) -> tuple[Prefix, ...]:
+    """Return a client's virtual IPs and the networks behind it."""
+    ike_sa = state.ike_sa
+    behind = dict.fromkeys(map(host_prefix, ike_sa.virtual_addresses))
+    for child in state.children:
+        for network in map(covering_prefix, child.remote_selectors):
+            # A selector that covers everything, or the client's outer address, is not a network behind it.
+            if network.length and network not in behind:
+                itself = map(host_prefix, (ike_sa.remote.address, ends_of(child, ike_sa)[1]))
+                if not any(map(network.holds, itself)):
+                    behind[network] = None
+    return tuple(behind)
+
+
+def client_routes(state: ClientState) -> tuple[ClientRoute, ...]:
+    """Return the routes to a client's virtual IPs and to the networks behind it."""
+    towards = state.ike_sa.remote.address
+    remote = [(child, tuple(map(covering_prefix, child.remote_selectors))) for child in state.children]
+    leased = {host_prefix(address): address for address in state.ike_sa.virtual_addresses}
+    routes = []
+    for network in client_networks(state):
+        carrying = [
+            child
+            for child, networks in remote
+            if network in networks or any(each.holds(network) for each in networks)
+        ]
+        routes.append(_route(network, towards, leased.get(network), carrying))
+    return tuple(routes)
+
+
+def _route(
+    network: Prefix, towards: IpAddress, leased: IpAddress | None, children: Sequence[ChildSa]
+) -> ClientRoute:
+    carriers = tuple([SaId(child.outbound_spi, towards) for child in children])
+    if network.length == network.width:
+        # One host: whatever goes there is for the client.
+        host = network.ends()[0] if leased is None else leased
+        return ClientRoute(destination=host, towards=towards, carriers=carriers, is_leased=leased is not None)
+    sources = (covering_network(selector) for child in children for selector in child.local_selectors)
+    return ClientRoute(
+        destination=network.to_network(),
+        towards=towards,
+        carriers=carriers,
+        sources=tuple(dict.fromkeys(sources)),
+    )
+
+
+def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
+    """Of every CHILD_SA."""
+    pairs = []
+    for child in state.children:
+        local, remote = ends_of(child, state.ike_sa)
+        pairs.append((SaId(child.outbound_spi, remote), SaId(child.inbound_spi, local)))
+    return tuple(pairs)
+
+
+def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:
+    """None unless both SAs are in the kernel."""
+    outbound, inbound = sas.get(pair[0]), sas.get(pair[1])
+    if outbound is None or inbound is None:
+        return None
+    return SaCounters(
+        outbound_spi=pair[0].spi,
+        inbound_spi=pair[1].spi,
+        sent=outbound.sent,
+        received=inbound.received,
+        window_bitmap=inbound.window_bitmap,
+    )
+
+
+def counters_in(sas: Sas, state: ClientState) -> tuple[SaCounters, ...]:
+    """Counters of every CHILD_SA both of whose SAs are in the kernel."""
+    return tuple(found for pair in sa_pairs(state) if (found := counters_of(sas, pair)) is not None)
+
+
+def children_in(sas: Sas, state: ClientState) -> tuple[ChildSa, ...]:
+    """CHILD_SAs that the kernel has whole. Right after a rekey the old one may be half gone."""
+    return tuple(
+        child
+        for child in state.children
+        if outbound_id(state, child) in sas and inbound_id(state, child) in sas
+    )
+
+
+def _blockable(pairs: tuple[Pair, ...]) -> tuple[Pair, ...]:
+    for remote, local in pairs:
+        if local is not None and remote.length == local.length == 0:
+            raise UnblockableError(
+                Obstacle.SELECTORS.because(
+                    "both traffic selectors cover all addresses, so the client's traffic cannot be blocked "
+                    "separately during a takeover; narrow local_ts or remote_ts"
+                )
+            )
+    return pairs
+
+
+@lru_cache(maxsize=1 << 10)
+def _everything_in(network: Prefix) -> tuple[TrafficSelector]:
+    start, end = network.ends()
+    return (TrafficSelector(protocol=0, from_port=0, to_port=_HIGHEST_PORT, start=start, end=end),)

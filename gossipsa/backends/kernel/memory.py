@@ -1,0 +1,304 @@
+"""An in-memory kernel with its own ESP-in-UDP data plane, for demos and tests.
+
+One UDP socket stands in for the gateway's port 4500. A datagram that starts with four zero bytes is IKE (RFC
+3948 section 2.2), and one of a single byte is a NAT keepalive. Anything else is ESP, whose payload is
+decrypted and echoed through the opposite SA.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+from collections import deque
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from functools import lru_cache
+from ipaddress import ip_address
+from socket import AF_INET, AF_INET6, SOCK_DGRAM
+
+import msgspec
+import trio
+
+from gossipsa.backends.kernel.backend import (
+    Answer,
+    ClientRoute,
+    Destination,
+    IkeDatagram,
+    KernelSa,
+    NewSa,
+    OutboundBlock,
+    PacketLimitReached,
+    SaId,
+    SetNumbers,
+    SetPacketLimit,
+)
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import Endpoint
+from gossipsa.ipsec.traffic_selector import Network
+
+_NON_ESP_MARKER = bytes(4)
+_DATAGRAM_BYTES_MAX = 0xFFFF
+_KEEP_ALIVE_BYTES = 1
+_AT_ONCE_MAX = 64
+"""How many packets to process before yielding to other tasks: about 2 ms of work."""
+_READ_AT_ONCE_MAX = 256
+_PACKETS_MAX = 4_096
+"""The length of the packet queue. When it is full, the oldest packets are dropped."""
+_LISTED_AT_ONCE = 512
+"""How many SAs to list before yielding to other tasks: about 2 ms of work."""
+_BUFFER_BYTES = 16 << 20
+"""Large enough to lose no packets while the daemon is busy, when a real kernel would keep forwarding."""
+_SO_RCVBUFFORCE = 33
+_PEERS_MAX = 16_384
+
+
+class MemoryKernelSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """Settings of the in-memory kernel."""
+
+    listen: Endpoint
+    """Where clients send ESP and IKE. Port 0 selects a free port, which `MemoryKernel.local` reports."""
+    replay_window_packets: int = 64
+    """The size of each SA's replay window."""
+    limit_events_max: int = 4096
+    """How many packet limit events may be queued."""
+    ike_messages_max: int = 1024
+    """How many IKE messages may be queued."""
+
+
+class MemoryKernelCounters(msgspec.Struct, kw_only=True):
+    """Monotonic counters for metrics."""
+
+    inbound_drops: dict[InboundDrop, int]
+    """ESP packets dropped, by reason."""
+    unanswered: int = 0
+    """Payloads that were not echoed, because the SA was blocked, missing or out of sequence numbers."""
+    send_errors: int = 0
+    """Datagrams that the host refused to send."""
+    dropped_events: int = 0
+    """Packet limit events dropped because their queue was full."""
+    dropped_ike_messages: int = 0
+    """IKE messages dropped because their queue was full."""
+
+
+class MemoryKernel:
+    """Implements `gossipsa.backends.kernel.backend.Kernel`; get it from `open_memory_kernel`.
+
+    Attributes:
+        sad: the SAs, policies and routes. Tests use it to inject failures.
+        local: the endpoint to which the socket is bound.
+    """
+
+    def __init__(self, settings: MemoryKernelSettings, *, udp: socket.socket) -> None:
+        self.sad = MemorySad(random_bytes=os.urandom, window_packets=settings.replay_window_packets)
+        self.counters = MemoryKernelCounters(inbound_drops=dict.fromkeys(InboundDrop, 0))
+        self.local = Endpoint(settings.listen.address, udp.getsockname()[1])
+        self._udp = udp
+        self._send_limit, self._limits = trio.open_memory_channel[PacketLimitReached](
+            settings.limit_events_max
+        )
+        self._send_ike, self._ike_messages = trio.open_memory_channel[IkeDatagram](settings.ike_messages_max)
+
+    async def sas(self) -> tuple[KernelSa, ...]:
+        ids, found = self.sad.sa_ids(), list[KernelSa]()
+        for start in range(0, len(ids), _LISTED_AT_ONCE):
+            await trio.lowlevel.checkpoint()
+            found += self.sad.sas_of(ids[start : start + _LISTED_AT_ONCE])
+        return tuple(found)
+
+    async def sas_of(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.sas_of(ids)
+
+    async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.set_numbers(changes))
+
+    async def set_packet_limits(self, changes: Sequence[SetPacketLimit]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.set_packet_limits(changes))
+
+    async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.add_sas(sas))
+
+    async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.delete_sas(ids))
+
+    async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """Always fail: no IKE daemon would rekey the SAs."""
+        await trio.lowlevel.checkpoint()
+        return (
+            KernelError("cannot expire the SA: there is no IKE daemon to rekey it", errno=errno.EOPNOTSUPP),
+        ) * len(ids)
+
+    async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.block_outbound(blocks))
+
+    async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.unblock_outbound(blocks))
+
+    async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.delete_outbound_policies(destinations))
+
+    async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        """Accept every route: this kernel has no interfaces."""
+        await trio.lowlevel.checkpoint()
+        return (None,) * len(routes)
+
+    async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.add_routes(routes))
+
+    async def guard_networks(
+        self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
+    ) -> None:
+        """The in-memory kernel never sends unencrypted packets, so it needs no guards."""
+        await trio.lowlevel.checkpoint()
+
+    async def guard_departing(
+        self, routes: Sequence[ClientRoute], *, lasting: bool = False
+    ) -> tuple[Answer, ...]:
+        return await self._done((None,) * len(routes))
+
+    async def end_departures(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return (None,) * len(destinations)
+
+    async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done((None,) * len(destinations))
+
+    async def guard_departed(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
+        """Do nothing: this kernel never sends unencrypted packets."""
+        await trio.lowlevel.checkpoint()
+        return (None,) * len(routes)
+
+    async def delete_routes(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.delete_routes(destinations))
+
+    async def routes(self) -> tuple[Destination, ...]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.routes()
+
+    async def route_generations(self) -> dict[Destination, int]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.route_generations()
+
+    def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
+        return self._limits
+
+    async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
+        """Send from this kernel's only socket, ignoring the port of `source`. Raises KernelError."""
+        try:
+            self._send(_NON_ESP_MARKER + data, destination)
+        except OSError as error:
+            raise KernelError(
+                f"cannot send IKE from {source} to {destination}: {error.strerror}",
+                errno=error.errno or errno.EIO,
+            ) from error
+
+    def ike_messages(self) -> trio.MemoryReceiveChannel[IkeDatagram]:
+        return self._ike_messages
+
+    async def run(self) -> None:
+        """Serve the socket until cancelled.
+
+        IKE messages bypass the ESP queue, because a real kernel's ESP processing does not delay the daemon.
+        """
+        packets: deque[tuple[bytes, Endpoint]] = deque(maxlen=_PACKETS_MAX)
+        while True:
+            if packets:
+                await trio.lowlevel.checkpoint()
+            else:
+                await trio.lowlevel.wait_readable(self._udp)
+            self._read_waiting(packets)
+            for _ in range(min(_AT_ONCE_MAX, len(packets))):
+                self._echo(*packets.popleft())
+            self._pass_limit_events()
+
+    def _read_waiting(self, packets: deque[tuple[bytes, Endpoint]]) -> None:
+        for _ in range(_READ_AT_ONCE_MAX):
+            try:
+                datagram, address = self._udp.recvfrom(_DATAGRAM_BYTES_MAX)
+            except BlockingIOError:
+                return
+            except ConnectionError:
+                continue  # An ICMP error for something sent earlier.
+            source = _endpoint_of(address[0], address[1])
+            if datagram.startswith(_NON_ESP_MARKER):
+                self._take_ike(datagram[len(_NON_ESP_MARKER) :], source)
+            elif len(datagram) > _KEEP_ALIVE_BYTES:
+                packets.append((datagram, source))
+
+    def _take_ike(self, data: bytes, source: Endpoint) -> None:
+        try:
+            self._send_ike.send_nowait(IkeDatagram(source, self.local, data))
+        except trio.WouldBlock:
+            self.counters.dropped_ike_messages += 1
+
+    def _echo(self, packet: bytes, source: Endpoint) -> None:
+        opened = self.sad.open_inbound(packet, destination=self.local.address, source=source)
+        if not isinstance(opened, Opened):
+            self.counters.inbound_drops[opened] += 1
+            return
+        reverse = self.sad.reverse_of(opened.id)
+        answer = reverse and self.sad.seal_outbound(reverse, opened.payload, next_header=opened.next_header)
+        if not answer:
+            self.counters.unanswered += 1
+            return
+        try:
+            self._send(answer.packet, answer.destination)
+        except OSError:
+            self.counters.send_errors += 1
+
+    def _send(self, data: bytes, destination: Endpoint) -> None:
+        self._udp.sendto(data, _address_of(destination))
+
+    async def _done(self, answers: tuple[Answer, ...]) -> tuple[Answer, ...]:
+        self._pass_limit_events()
+        await trio.lowlevel.checkpoint()
+        return answers
+
+    def _pass_limit_events(self) -> None:
+        for event in self.sad.take_limit_events():
+            try:
+                self._send_limit.send_nowait(event)
+            except trio.WouldBlock:
+                self.counters.dropped_events += 1
+
+
+@lru_cache(maxsize=_PEERS_MAX)
+def _endpoint_of(host: str, port: int) -> Endpoint:
+    return Endpoint(ip_address(host.partition("%")[0]), port)
+
+
+@lru_cache(maxsize=_PEERS_MAX)
+def _address_of(endpoint: Endpoint) -> tuple[str, int]:
+    return str(endpoint.address), endpoint.port
+
+
+@asynccontextmanager
+async def open_memory_kernel(settings: MemoryKernelSettings) -> AsyncIterator[MemoryKernel]:
+    """Bind the socket, and serve it while the block runs.
+
+    Raises:
+        KernelError: the address cannot be bound.
+    """
+    family = AF_INET if settings.listen.address.version == 4 else AF_INET6
+    with socket.socket(family, SOCK_DGRAM | socket.SOCK_NONBLOCK) as udp:
+        _enlarge_buffer(udp)
+        try:
+            udp.bind((str(settings.listen.address), settings.listen.port))
+        except OSError as error:
+            raise KernelError(
+                f"cannot listen on {settings.listen}: {error.strerror}", errno=error.errno or errno.EIO
+            ) from error
+        kernel = MemoryKernel(settings, udp=udp)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(kernel.run)
+            yield kernel
+            nursery.cancel_scope.cancel()
+
+
+def _enlarge_buffer(udp: socket.socket) -> None:
+    try:
+        udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
+    except PermissionError:
+        # Without privileges, the size is capped at net.core.rmem_max.
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)

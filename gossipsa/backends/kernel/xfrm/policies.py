@@ -1,0 +1,328 @@
+"""Adds and deletes gossipsa's block policies, and deletes the policies that a dead IKE daemon left.
+
+A block must take precedence over the IKE daemon's policies, so it has priority 0, ahead of any priority that
+charon computes or accepts. It must also differ from them, or the kernel would treat the two as one policy
+when adding or deleting. Its selector therefore has a unique value in the `user` field, which the kernel
+compares to identify policies but ignores when it matches packets.
+"""
+
+from __future__ import annotations
+
+import errno
+import ipaddress
+import struct
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from gossipsa.backends.kernel.backend import Answer, OutboundBlock
+from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
+from gossipsa.backends.kernel.xfrm.pacing import paced
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.uapi import (
+    SELECTOR,
+    Action,
+    Attribute,
+    Direction,
+    Mark,
+    MarkField,
+    MessageType,
+    Selector,
+    UserPolicyId,
+    UserPolicyInfo,
+    UserPolicyInfoField,
+    UserTemplate,
+    UserTemplateField,
+    family_of,
+    pack_address,
+    unpack_address,
+)
+from gossipsa.errors import KernelError
+from gossipsa.ipsec.traffic_selector import Network
+
+BLOCK_USER = 0x67737061
+"""The `user` value in the selectors of blocks: "gspa"."""
+
+GUARD_USER = 0x67737067
+"""The `user` value in the selectors of guards (see `guards`): "gspg"."""
+
+_OWN_USERS = frozenset({BLOCK_USER, GUARD_USER})
+_USER = struct.Struct("=I")
+_USER_OFFSET = SELECTOR.size - _USER.size
+_INFO_BYTES = UserPolicyInfoField.layout.size
+_ANY: tuple[Network, ...] = (ipaddress.IPv4Network("0.0.0.0/0"), ipaddress.IPv6Network("::/0"))
+
+
+class PolicyRecord(NamedTuple):
+    """The fields of a listed policy that are needed to delete it."""
+
+    selector: Selector
+    policy_index: int
+    direction: int
+    mark: Mark | None
+    interface_id: int
+    is_trap: bool
+    """True for a policy without an SA, whose traffic makes charon connect (`start_action = trap`)."""
+
+
+class Policies:
+    """Changes the SPD through a request socket.
+
+    Args:
+        priority: the priority of blocks. Lower numbers take precedence.
+        interface_ids: the XFRM interface IDs to which blocks apply. 0 is traffic without an interface ID.
+        left: gossipsa's policies that an earlier instance left.
+    """
+
+    def __init__(
+        self,
+        requests: RequestSocket,
+        *,
+        priority: int,
+        interface_ids: Iterable[int],
+        left: Iterable[PolicyRecord] = (),
+    ) -> None:
+        self._requests = requests
+        self._priority = priority
+        self._interface_ids = dict.fromkeys(interface_ids)
+        self._left_wide: dict[Network, dict[Selector, None]] = {}
+        """Leftover blocks that match any source, as older releases created them, by destination."""
+        for record in left:
+            if record.selector.user == BLOCK_USER:
+                self._interface_ids[record.interface_id] = None
+                if record.selector.source_prefix_bits == 0:
+                    self._left_wide.setdefault(remote_network(record), {})[record.selector] = None
+
+    @property
+    def interface_ids(self) -> Collection[int]:
+        """The XFRM interface IDs to which blocks apply."""
+        return self._interface_ids.keys()
+
+    async def block(
+        self, blocks: Sequence[OutboundBlock], *, interface_ids: Iterable[int] = ()
+    ) -> tuple[Answer, ...]:
+        """Add block policies.
+
+        Args:
+            interface_ids: additional XFRM interface IDs, to which these and all later blocks apply.
+        """
+        self._interface_ids.update(dict.fromkeys(interface_ids))
+        messages = [
+            [
+                encode_block(selector, priority=self._priority, interface_id=interface_id)
+                for selector in block_selectors(block)
+                for interface_id in self._interface_ids
+            ]
+            async for block in paced(blocks)
+        ]
+        return await self._execute(messages, blocks, "cannot block traffic to", done=(errno.EEXIST,))
+
+    async def unblock(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        messages = [
+            [
+                encode_unblock(selector, interface_id=interface_id)
+                for selector in (*block_selectors(block), *self._take_left(block))
+                for interface_id in self._interface_ids
+            ]
+            async for block in paced(blocks)
+        ]
+        return await self._execute(
+            messages, blocks, "cannot unblock traffic to", done=(errno.ENOENT, errno.ESRCH)
+        )
+
+    def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:
+        for selector in block.destinations:
+            yield from self._left_wide.pop(covering_network(selector), ())
+
+    async def delete_others(
+        self,
+        towards: Sequence[OutboundBlock],
+        by_remote: Mapping[Network, Mapping[int, PolicyRecord]],
+        *,
+        deleted: Callable[[PolicyRecord], None] = lambda _: None,
+    ) -> tuple[Answer, ...]:
+        """Delete the policies between these networks, in all directions, except gossipsa's own.
+
+        Trap policies stay. They belong to a running daemon, and without them packets would leave unencrypted.
+
+        Args:
+            by_remote: the result of `PolicyListing.by_remote`.
+            deleted: called with each policy that is now gone.
+        """
+        records = [
+            [
+                record
+                for remote in dict.fromkeys(covering_network(selector) for selector in block.destinations)
+                for record in by_remote.get(remote, {}).values()
+                if not record.is_trap
+                and (not block.sources or local_network(record) in map(covering_network, block.sources))
+            ]
+            async for block in paced(towards)
+        ]
+        messages = [list(map(encode_delete, group)) async for group in paced(records)]
+        answers = await self._execute(
+            messages, towards, "cannot delete the policies for", done=(errno.ENOENT, errno.ESRCH)
+        )
+        for group, answer in zip(records, answers, strict=True):
+            for record in group if answer is None else ():
+                deleted(record)
+        return answers
+
+    async def _execute(
+        self,
+        messages: Sequence[Sequence[bytearray]],
+        blocks: Sequence[OutboundBlock],
+        what: str,
+        *,
+        done: tuple[int, ...],
+    ) -> tuple[Answer, ...]:
+        return await execute_groups(
+            self._requests, messages, lambda index: f"{what} {_describe(blocks[index])}", done=done
+        )
+
+
+async def execute_groups(
+    requests: RequestSocket,
+    messages: Sequence[Sequence[bytearray]],
+    describe: Callable[[int], str],
+    *,
+    done: tuple[int, ...],
+) -> tuple[Answer, ...]:
+    """Send each item's group of messages, and return the first error of each group.
+
+    Args:
+        describe: returns the start of the error message for an item's index.
+        done: errno values that count as success, because there was nothing to do.
+    """
+    owners = [index for index, group in enumerate(messages) for _ in group]
+    refusals = await requests.execute([message for group in messages for message in group])
+    answers: list[KernelError | None] = [None] * len(messages)
+    for index, refusal in zip(owners, refusals, strict=True):
+        if refusal is not None and refusal.errno not in done and answers[index] is None:
+            answers[index] = refusal.to_error(describe(index))
+    return tuple(answers)
+
+
+def _describe(block: OutboundBlock) -> str:
+    first, *more = (str(covering_network(selector)) for selector in block.destinations)
+    return f"{first} and {len(more)} more" if more else first
+
+
+def block_selectors(block: OutboundBlock) -> list[Selector]:
+    """Return the selectors of a block: each source with each destination of its address family, all ports."""
+    destinations = dict.fromkeys(map(covering_network, block.destinations))
+    return drop_selectors(destinations, dict.fromkeys(map(covering_network, block.sources)), user=BLOCK_USER)
+
+
+def drop_selectors(
+    destinations: Iterable[Network], sources: Collection[Network], *, user: int
+) -> list[Selector]:
+    """Return a selector for each pair of source and destination. No sources means any source."""
+    return [
+        Selector(
+            destination=pack_address(destination.network_address),
+            source=pack_address(source.network_address),
+            family=family_of(destination.network_address),
+            destination_prefix_bits=destination.prefixlen,
+            source_prefix_bits=source.prefixlen,
+            user=user,
+        )
+        for destination in destinations
+        for source in sources or _ANY
+        if source.version == destination.version
+    ]
+
+
+def encode_block(selector: Selector, *, priority: int, interface_id: int) -> bytearray:
+    """Encode the NEWPOLICY that drops outbound traffic matching a selector."""
+    body = UserPolicyInfo(
+        selector=SELECTOR.pack(*selector),
+        priority=priority,
+        direction=Direction.OUT,
+        action=Action.BLOCK,
+    )
+    return encode(MessageType.NEWPOLICY, body, _interface(interface_id))
+
+
+def encode_unblock(selector: Selector, *, interface_id: int) -> bytearray:
+    """Encode the DELPOLICY for a block or a guard."""
+    body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=Direction.OUT)
+    return encode(MessageType.DELPOLICY, body, _interface(interface_id))
+
+
+def encode_delete(record: PolicyRecord) -> bytearray:
+    """Encode a DELPOLICY by index, which cannot match any other policy."""
+    body = UserPolicyId(
+        selector=SELECTOR.pack(*record.selector), policy_index=record.policy_index, direction=record.direction
+    )
+    mark = [] if record.mark is None else [("XFRMA_MARK", record.mark)]
+    return encode(MessageType.DELPOLICY, body, [*mark, *_interface(record.interface_id)])
+
+
+def _interface(interface_id: int) -> list[tuple[str, Any]]:
+    return [("XFRMA_IF_ID", interface_id)] if interface_id else []
+
+
+def remote_network(record: PolicyRecord) -> Network:
+    """Return the client's side of a policy: the destination if it is outbound, otherwise the source."""
+    return _end(record.selector, is_destination=record.direction == Direction.OUT)
+
+
+def local_network(record: PolicyRecord) -> Network:
+    """Return the gateway's side of a policy."""
+    return _end(record.selector, is_destination=record.direction != Direction.OUT)
+
+
+def _end(selector: Selector, *, is_destination: bool) -> Network:
+    if is_destination:
+        packed, prefix_bits = selector.destination, selector.destination_prefix_bits
+    else:
+        packed, prefix_bits = selector.source, selector.source_prefix_bits
+    return ipaddress.ip_network((unpack_address(packed, selector.family), prefix_bits), strict=False)
+
+
+def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
+    """Decode a NEWPOLICY message of a dump. Returns None unless it is gossipsa's block or guard.
+
+    Raises:
+        NetlinkFormatError: truncated or malformed.
+    """
+    # Fast path: nearly all policies belong to the IKE daemon.
+    if end - start >= SELECTOR.size and _USER.unpack_from(buffer, start + _USER_OFFSET)[0] not in _OWN_USERS:
+        return None
+    record = _decode_policy(buffer, start, end)
+    return record if record.direction == Direction.OUT else None
+
+
+def decode_policy_record(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
+    """Decode a NEWPOLICY message of a dump. Returns None for socket policies and gossipsa's own.
+
+    Raises:
+        NetlinkFormatError: truncated or malformed.
+    """
+    record = _decode_policy(buffer, start, end)
+    return None if record.direction > Direction.FORWARD or record.selector.user in _OWN_USERS else record
+
+
+def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord:
+    if end - start < _INFO_BYTES:
+        raise NetlinkFormatError("policy in a netlink dump is truncated")
+    info = UserPolicyInfo(*UserPolicyInfoField.layout.unpack_from(buffer, start))
+    selector = Selector(*SELECTOR.unpack(info.selector))
+    width = 32 if selector.family == family_of(ipaddress.IPv4Address(0)) else 128
+    if max(selector.destination_prefix_bits, selector.source_prefix_bits) > width:
+        raise NetlinkFormatError("selector of a policy has an impossible prefix")
+    mark, interface_id, is_trap = None, 0, False
+    try:
+        for kind, value, _ in split_attributes(buffer, start + _INFO_BYTES, end):
+            if kind == Attribute.TMPL:
+                template = UserTemplate(*UserTemplateField.layout.unpack_from(buffer, value))
+                is_trap = info.direction == Direction.OUT and not any(template.spi)
+            elif kind == Attribute.MARK:
+                mark = Mark(*MarkField.layout.unpack_from(buffer, value))
+            elif kind == Attribute.IF_ID:
+                (interface_id,) = struct.unpack_from("=I", buffer, value)
+    except struct.error as error:
+        raise NetlinkFormatError("attribute of a policy is truncated") from error
+    return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap)

@@ -1,0 +1,297 @@
+"""The kernel's SAD: dump, sequence numbers, packet limits, installation, deletion."""
+
+from __future__ import annotations
+
+import errno
+import math
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, TypeVar
+
+import msgspec
+import trio
+
+from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.netlink import Refusal
+from gossipsa.backends.kernel.xfrm.pacing import paced
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.sa_messages import (
+    encode_new_sa,
+    encode_numbers,
+    encode_packet_limit,
+    encode_soft_expiry,
+    sa_identity,
+)
+from gossipsa.backends.kernel.xfrm.sa_record import SaRecord, decode_kernel_sa, decode_mark, decode_sa_record
+from gossipsa.backends.kernel.xfrm.segmentation import may_segment, used_part
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier, decode_carrier
+from gossipsa.backends.kernel.xfrm.uapi import Mark, MessageType, UserSaId
+from gossipsa.errors import KernelError
+
+T = TypeVar("T", KernelSa, SaRecord, Carrier)
+
+_MARKS_LAST_S = 0.25
+"""How long a listing of marks stays valid, so that polling for SAs does not dump the SAD each time."""
+_USUAL_MARKS_MAX = 4
+_RENEWAL_SHARE = 0.2
+"""The share of its allowance after which an SA's limits are renewed."""
+
+
+class SecurityAssociations:
+    """Reads and changes the SAD through a request socket.
+
+    Args:
+        window_packets: replay window of the SAs that `add` installs.
+    """
+
+    def __init__(self, requests: RequestSocket, *, window_packets: int) -> None:
+        self._requests = requests
+        self._window_packets = window_packets
+        self._marks: dict[SaId, Mark] = {}
+        """The marks seen in the last dump. The kernel finds a marked SA only if the request has its mark."""
+        self._usual_marks: tuple[Mark, ...] = ()
+        """The most common marks, such as a shared VTI's. Trying them is cheaper than a dump."""
+        self._marks_listed_s = -math.inf
+        self._changing = trio.Lock()
+        """Serialises changes, because each message is built from the SA's previous state."""
+        self._fences: dict[SaId, SetPacketLimit] = {}
+        self.has_fences = trio.Event()
+
+    async def dump(self) -> tuple[KernelSa, ...]:
+        """Return all ESP SAs. Raises KernelError."""
+        request = encode(MessageType.GETSA, UserSaId())
+        sas = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs")
+        return tuple(map(self._with_number_limit, sas))
+
+    async def dump_records(self) -> list[SaRecord]:
+        """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
+        request = encode(MessageType.GETSA, UserSaId())
+        return await self._requests.dump(request, decode_sa_record, what="cannot list SAs")
+
+    async def find(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
+        """Return the given ESP SAs that exist. One with a new mark may be missed for `_MARKS_LAST_S`.
+
+        Raises:
+            KernelError: the kernel does not answer.
+        """
+        found = await self._look_up(ids, decode_kernel_sa, marks_age_s=_MARKS_LAST_S)
+        return tuple(map(self._with_number_limit, _present(found)))
+
+    async def find_carriers(self, ids: Sequence[SaId]) -> list[Carrier]:
+        """Return the given SAs that exist, with their marks and interface IDs. Raises KernelError."""
+        return _present(await self._look_up(ids, decode_carrier))
+
+    async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
+        async with self._changing:
+            ids = [change.id for change in changes]
+            answers = list(
+                await self._change(ids, changes, encode_numbers, "cannot set the sequence numbers of")
+            )
+            # Recompute the limits. Based on the old numbers, they would stop the SA too early or too late.
+            moved = {
+                index: self._fences[change.id]
+                for index, change in enumerate(changes)
+                if answers[index] is None
+                and change.sent is not None
+                and change.id in self._fences
+                and change.sent < self._fences[change.id].hard
+            }
+            limited = await self._set_packet_limits(tuple(moved.values()))
+            for index, answer in zip(moved, limited, strict=True):
+                answers[index] = answer
+            return tuple(answers)
+
+    async def set_packet_limits(self, changes: Sequence[SetPacketLimit]) -> tuple[Answer, ...]:
+        async with self._changing:
+            return await self._set_packet_limits(changes)
+
+    async def _set_packet_limits(self, changes: Sequence[SetPacketLimit]) -> tuple[Answer, ...]:
+        def encode_one(change: SetPacketLimit, record: SaRecord) -> bytearray:
+            message = encode_packet_limit(change, record)
+            if may_segment(record) and not change.keeps_lower:
+                self._fences[change.id] = change
+                self.has_fences.set()
+            return message
+
+        if not changes:
+            return ()
+        ids = [change.id for change in changes]
+        return await self._change(ids, changes, encode_one, "cannot set the packet limits of")
+
+    async def renew_fences(self) -> float:
+        """Recompute the limits of SAs that have used much of their allowance. See `segmentation`.
+
+        Returns:
+            The largest share of its allowance that any SA had used, from 0 to 1.
+
+        Raises:
+            KernelError: the kernel does not answer.
+        """
+        async with self._changing:
+            fences = tuple(self._fences.values())
+            # Marks were learnt when the limits were set.
+            records = await self._look_up(
+                [fence.id for fence in fences], decode_sa_record, marks_age_s=math.inf
+            )
+            used, worn = [0.0], []
+            async for fence, record in paced(zip(fences, records, strict=True)):
+                if isinstance(record, Refusal):
+                    if record.errno == errno.ESRCH:
+                        del self._fences[fence.id]
+                    continue
+                used.append(used_part(fence, record))
+                if used[-1] > _RENEWAL_SHARE:
+                    # The kernel has already reported a soft limit that the SA has passed.
+                    is_told = record.sent >= fence.soft
+                    worn.append(msgspec.structs.replace(fence, soft=fence.hard) if is_told else fence)
+            await self._set_packet_limits(worn)
+            if not self._fences:
+                self.has_fences = trio.Event()
+            return max(used)
+
+    async def add(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
+        now_s = int(time.time())
+
+        def encode_one(sa: NewSa) -> bytearray:
+            return encode_new_sa(sa, window_packets=self._window_packets, now_s=now_s)
+
+        answers = _Answers([f"cannot add {describe(sa.id)}" for sa in sas])
+        async for index, sa in paced(enumerate(sas)):
+            answers.try_to_encode(index, encode_one, sa)
+        return await answers.execute(self._requests)
+
+    async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
+
+        async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
+            """Delete the SAs at these indexes, and return the indexes that were not found."""
+            answers.messages = [
+                (index, self._request(MessageType.DELSA, ids[index], mark)) async for index in paced(indexes)
+            ]
+            refused = await answers.execute(self._requests)
+            unfound = [index for index, _ in answers.messages if _is(refused[index], errno.ESRCH)]
+            for index in unfound:
+                answers.answers[index] = None
+            return unfound
+
+        left = await delete_some(range(len(ids)))
+        for mark in self._usual_marks:
+            left = await delete_some(left, mark)
+        if left:
+            # A marked SA is not found without its mark, so it may still exist.
+            await self._list_marks()
+            await delete_some([index for index in left if ids[index] in self._marks])
+        return tuple(answers.answers)
+
+    async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """Trigger a soft expiry of each SA. `ExpiryMonitor` ignores it, since no packet limit is reached."""
+        return await self._change(ids, ids, lambda _, record: encode_soft_expiry(record), "cannot expire")
+
+    async def _change(
+        self,
+        ids: Sequence[SaId],
+        changes: Sequence[Any],
+        encode_change: Callable[[Any, SaRecord], bytearray],
+        what: str,
+    ) -> tuple[Answer, ...]:
+        """Look up each SA, and send the message that `encode_change` builds from it."""
+        answers = _Answers([f"{what} {describe(sa_id)}" for sa_id in ids])
+        async for index, found in paced(enumerate(await self._look_up(ids, decode_sa_record))):
+            if isinstance(found, Refusal):
+                answers.refuse(index, found)
+            else:
+                answers.try_to_encode(index, encode_change, changes[index], found)
+        return await answers.execute(self._requests)
+
+    async def _look_up(
+        self,
+        ids: Sequence[SaId],
+        decode: Callable[[memoryview, int, int], T | None],
+        *,
+        marks_age_s: float = 0,
+    ) -> list[T | Refusal]:
+        """Fetch each SA. Missing and larval SAs yield a `Refusal` with ESRCH.
+
+        Args:
+            marks_age_s: the maximum age of the cached marks. A marked SA that is newer may be missed.
+        """
+
+        def decode_one(buffer: memoryview, start: int, end: int) -> T | Refusal:
+            return decode(buffer, start, end) or Refusal(errno.ESRCH, "")
+
+        found: dict[int, T | Refusal] = {}
+
+        async def ask(indexes: Sequence[int], mark: Mark | None = None) -> list[int]:
+            """Fetch the SAs at these indexes, and return the indexes that were not found."""
+            requests = [self._request(MessageType.GETSA, ids[index], mark) async for index in paced(indexes)]
+            found.update(zip(indexes, await self._requests.ask(requests, decode_one), strict=True))
+            return [index for index in indexes if _is(found[index], errno.ESRCH)]
+
+        missing = await ask(range(len(ids)))
+        for mark in self._usual_marks:
+            missing = await ask(missing, mark)
+        if missing and time.monotonic() - self._marks_listed_s > marks_age_s:
+            await self._list_marks()
+        await ask([index for index in missing if ids[index] in self._marks])
+        return list(found.values())
+
+    async def _list_marks(self) -> None:
+        request = encode(MessageType.GETSA, UserSaId())
+        marks = await self._requests.dump(request, decode_mark, what="cannot list SAs")
+        self._marks = dict(marks)
+        usual = Counter(self._marks.values()).most_common(_USUAL_MARKS_MAX)
+        self._usual_marks = tuple(mark for mark, _ in usual)
+        self._marks_listed_s = time.monotonic()
+
+    def _request(self, message_type: MessageType, sa_id: SaId, mark: Mark | None) -> bytearray:
+        """Encode a request for an SA. `mark` defaults to the SA's mark in the last dump."""
+        mark = mark or self._marks.get(sa_id)
+        return encode(message_type, sa_identity(sa_id), [] if mark is None else [("XFRMA_MARK", mark)])
+
+    def _with_number_limit(self, sa: KernelSa) -> KernelSa:
+        fence = self._fences.get(sa.id) if self._fences else None
+        return sa if fence is None else msgspec.structs.replace(sa, packet_limit=fence.hard)
+
+
+def _is(answer: object, code: int) -> bool:
+    return isinstance(answer, KernelError | Refusal) and answer.errno == code
+
+
+def _present(found: Sequence[T | Refusal]) -> list[T]:
+    """Return the SAs that were found. Raises KernelError for any refusal other than ESRCH."""
+    for refusal in found:
+        if isinstance(refusal, Refusal) and refusal.errno != errno.ESRCH:
+            raise refusal.to_error("cannot read SAs")
+    return [sa for sa in found if not isinstance(sa, Refusal)]
+
+
+class _Answers:
+    """Collects a batch's messages and answers. An item that fails early has an answer but no message."""
+
+    def __init__(self, labels: Sequence[str]) -> None:
+        self._labels = labels
+        self.answers: list[Answer] = [None] * len(labels)
+        self.messages: list[tuple[int, bytearray]] = []
+
+    def refuse(self, index: int, refusal: Refusal) -> None:
+        self.answers[index] = refusal.to_error(self._labels[index])
+
+    def try_to_encode(self, index: int, encoder: Callable[..., bytearray], *arguments: Any) -> None:
+        try:
+            self.messages.append((index, encoder(*arguments)))
+        except KernelError as error:
+            self.answers[index] = KernelError(f"{self._labels[index]}: {error}", errno=error.errno)
+
+    async def execute(self, requests: RequestSocket) -> tuple[Answer, ...]:
+        refusals = await requests.execute([message for _, message in self.messages])
+        for (index, _), refusal in zip(self.messages, refusals, strict=True):
+            if refusal is not None:
+                self.refuse(index, refusal)
+        return tuple(self.answers)
+
+
+def describe(sa_id: SaId) -> str:
+    """Describe an SA for an error message."""
+    return f"SA {sa_id.spi:08x} to {sa_id.destination}"

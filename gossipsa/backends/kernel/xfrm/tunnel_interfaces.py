@@ -1,0 +1,204 @@
+"""Finds the XFRM interface or VTI to which an SA belongs, on route-based gateways.
+
+An XFRM interface uses the SAs with its ID (strongSwan's if_id). A VTI uses those whose mark is its key.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Sequence
+from ipaddress import IPv4Address, IPv6Address
+from typing import NamedTuple
+
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm.netlink import HEADER, NLM_F_REQUEST, NetlinkFormatError, split_attributes
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
+from gossipsa.backends.kernel.xfrm.uapi import (
+    IPPROTO_ESP,
+    Attribute,
+    Mark,
+    MarkField,
+    UserSaInfoField,
+    unpack_address,
+)
+from gossipsa.identifiers import IpAddress
+
+_RTM_GETLINK = 18
+_IFINFOMSG = struct.Struct("=BxHiII")
+_IFF_UP = 1
+
+_IFLA_IFNAME = 3
+_IFLA_LINKINFO = 18
+_IFLA_EXT_MASK = 29
+_RTEXT_FILTER_SKIP_STATS = 8
+_IFLA_INFO_KIND = 1
+_IFLA_INFO_DATA = 2
+_IFLA_XFRM_IF_ID = 2
+_IFLA_VTI_OKEY = 3
+_IFLA_VTI_LOCAL = 4
+_IFLA_VTI_REMOTE = 5
+
+_XFRM = b"xfrm"
+_VTI_VERSIONS = {b"vti": 4, b"vti6": 6}
+_KINDS = (b"xfrm\0", b"vti\0", b"vti6\0")
+
+
+class Carrier(NamedTuple):
+    """The fields of an outbound SA that tie it to an interface."""
+
+    id: SaId
+    source: IpAddress
+    mark: Mark | None
+    interface_id: int
+
+
+class TunnelInterface(NamedTuple):
+    """An XFRM interface, or a VTI."""
+
+    name: str
+    number: int
+    """ifindex."""
+    is_up: bool
+    interface_id: int = 0
+    """An XFRM interface's ID; 0 for a VTI."""
+    version: int = 0
+    """A VTI's outer IP version."""
+    key: int = 0
+    """The mark that a VTI sets on outbound packets."""
+    local: IpAddress | None = None
+    remote: IpAddress | None = None
+    """With `local`, the endpoints that a VTI's SAs must have. None matches any."""
+
+    def has(self, carrier: Carrier) -> bool:
+        """True if the SA encrypts traffic that is routed into this interface."""
+        if carrier.interface_id or self.interface_id:
+            return self.interface_id == carrier.interface_id
+        mark = carrier.mark
+        return (
+            mark is not None
+            and self.version == carrier.source.version
+            and self.key & mark.mask == mark.value
+            and self.local in (None, carrier.source)
+            and self.remote in (None, carrier.id.destination)
+        )
+
+
+class NoInterfaceError(Exception):
+    """The SAs of a route do not have exactly one usable interface."""
+
+
+def interface_for(
+    carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface]
+) -> TunnelInterface | None:
+    """Return the interface into which traffic for these SAs must be routed; None if they are policy-based.
+
+    Raises:
+        NoInterfaceError: the interface is missing or down, or the SAs belong to several.
+    """
+    found: dict[TunnelInterface | None, None] = {}
+    for carrier in carriers:
+        own = next((interface for interface in interfaces if interface.has(carrier)), None)
+        if own is None and carrier.interface_id:
+            raise NoInterfaceError(
+                f"no XFRM interface has the if_id {carrier.interface_id} of the client's SAs"
+            )
+        found[own] = None
+    if len(found) > 1:
+        names = ", ".join("none" if interface is None else interface.name for interface in found)
+        raise NoInterfaceError(f"the client's SAs belong to several interfaces ({names})")
+    interface = next(iter(found), None)
+    if interface is not None and not interface.is_up:
+        raise NoInterfaceError(f"interface {interface.name}, which the client's SAs use, is down")
+    return interface
+
+
+async def dump_tunnel_interfaces(route: RequestSocket) -> list[TunnelInterface]:
+    """Return all XFRM interfaces and VTIs. Raises KernelError."""
+    attribute = struct.pack("=HHI", 8, _IFLA_EXT_MASK, _RTEXT_FILTER_SKIP_STATS)
+    body = _IFINFOMSG.pack(0, 0, 0, 0, 0) + attribute
+    request = bytearray(HEADER.pack(HEADER.size + len(body), _RTM_GETLINK, NLM_F_REQUEST, 0, 0) + body)
+    return await route.dump(request, decode_tunnel_interface, what="cannot list interfaces")
+
+
+def decode_tunnel_interface(
+    buffer: bytes | bytearray | memoryview, start: int, end: int
+) -> TunnelInterface | None:
+    """Decode an RTM_NEWLINK message. Returns None unless it is an XFRM interface or a VTI.
+
+    Raises:
+        NetlinkFormatError: truncated or malformed.
+    """
+    # Skip other interfaces cheaply: there may be thousands, with some 50 attributes each.
+    message = bytes(buffer[start:end])
+    if not any(kind in message for kind in _KINDS):
+        return None
+    try:
+        _, _, index, flags, _ = _IFINFOMSG.unpack_from(message)
+        attributes = _attributes(message, _IFINFOMSG.size, len(message))
+        info = attributes.get(_IFLA_LINKINFO, b"")
+        parts = _attributes(info, 0, len(info))
+        kind = parts.get(_IFLA_INFO_KIND, b"").rstrip(b"\0")
+        data = parts.get(_IFLA_INFO_DATA, b"")
+        of_kind = _attributes(data, 0, len(data))
+        name = attributes.get(_IFLA_IFNAME, b"").rstrip(b"\0").decode("utf-8", "replace")
+        if kind == _XFRM:
+            # An interface without an ID takes it from each packet's route. gossipsa adds no such routes.
+            (interface_id,) = struct.unpack("=I", of_kind.get(_IFLA_XFRM_IF_ID, bytes(4)))
+            is_up = bool(flags & _IFF_UP)
+            return TunnelInterface(name, index, is_up, interface_id) if interface_id else None
+        version = _VTI_VERSIONS.get(kind)
+        if version is None:
+            return None
+        (key,) = struct.unpack("!I", of_kind.get(_IFLA_VTI_OKEY, bytes(4)))
+        return TunnelInterface(
+            name,
+            index,
+            bool(flags & _IFF_UP),
+            version=version,
+            key=key,
+            local=_end(of_kind.get(_IFLA_VTI_LOCAL, b"")),
+            remote=_end(of_kind.get(_IFLA_VTI_REMOTE, b"")),
+        )
+    except struct.error as error:
+        raise NetlinkFormatError("attribute of an interface has a wrong length") from error
+
+
+def decode_carrier(buffer: bytes | bytearray | memoryview, start: int, end: int) -> Carrier | None:
+    """Decode a NEWSA message. None if it is not an ESP SA.
+
+    Raises:
+        NetlinkFormatError: truncated or malformed.
+    """
+    info = decode_usersa_info(buffer, start, end)
+    if info.protocol != IPPROTO_ESP:
+        return None
+    mark, interface_id = None, 0
+    try:
+        for kind, value, _ in split_attributes(buffer, start + UserSaInfoField.layout.size, end):
+            if kind == Attribute.MARK:
+                mark = Mark(*MarkField.layout.unpack_from(buffer, value))
+            elif kind == Attribute.IF_ID:
+                (interface_id,) = struct.unpack_from("=I", buffer, value)
+    except struct.error as error:
+        raise NetlinkFormatError("attribute of an SA is truncated") from error
+    return Carrier(
+        id=SaId(int.from_bytes(info.spi, "big"), unpack_address(info.destination, info.family)),
+        source=unpack_address(info.source, info.family),
+        mark=mark if mark is not None and mark.mask else None,
+        interface_id=interface_id,
+    )
+
+
+def _attributes(buffer: bytes, start: int, end: int) -> dict[int, bytes]:
+    return {kind: buffer[value:value_end] for kind, value, value_end in split_attributes(buffer, start, end)}
+
+
+def _end(packed: bytes) -> IpAddress | None:
+    if not any(packed):
+        return None
+    if len(packed) == 4:
+        return IPv4Address(packed)
+    if len(packed) == 16:
+        return IPv6Address(packed)
+    raise NetlinkFormatError("address of an interface has a wrong length")

@@ -1,0 +1,485 @@
+"""Charon as an `IkeDaemon`: gives it clients, activates and takes them, and tells of those it has.
+
+What was imported is not announced again by charon, so that the table of clients is told of it here; later
+rekeys of imported clients are announced as everybody's are.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from contextlib import suppress
+from functools import partial
+
+import trio
+
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.ike_daemon import ActivateClient, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
+from gossipsa.backends.strongswan.activation import Activation, Activator
+from gossipsa.backends.strongswan.address_pools import AddressPools
+from gossipsa.backends.strongswan.client_table import ClientTable, TableLimits
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, Session
+from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
+from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
+from gossipsa.backends.strongswan.ha_socket import HaSocket
+from gossipsa.backends.strongswan.import_plan import (
+    delete_messages,
+    expected_request_message,
+    message_id_message,
+)
+from gossipsa.backends.strongswan.importer import Importer
+from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
+from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
+from gossipsa.plain_text import plural
+
+logger = logging.getLogger(__name__)
+
+_CONNECTIONS_POLL_S = 0.05
+_CHECKS_A_TURN = 50
+"""Some 50 us each: nothing else waits for long."""
+
+
+class Charon:
+    """The charon beside us. Build with `open`, then `run`."""
+
+    def __init__(
+        self,
+        settings: CharonSettings,
+        ha_socket: HaSocket,
+        *,
+        limits: TableLimits | None = None,
+        needs_kernel_sas: bool = False,
+    ) -> None:
+        self._settings = settings
+        self._socket = ha_socket
+        self._table = ClientTable(limits=limits)
+        self._follower = CharonFollower(settings, ha_socket, self._table, needs_kernel_sas=needs_kernel_sas)
+        self._importer = Importer(self._follower.sender)
+        self._activator = Activator(self._follower.sender)
+        self._passive: set[ClientId] = set()
+        """Those that were imported, and are yet to be activated."""
+        self._pools = AddressPools(
+            self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
+        )
+
+    @classmethod
+    def open(
+        cls,
+        settings: CharonSettings,
+        *,
+        inherited: socket.socket | None = None,
+        limits: TableLimits | None = None,
+        needs_kernel_sas: bool = False,
+    ) -> Charon:
+        """Open the HA socket, so that nothing is lost from here on.
+
+        Args:
+            inherited: an HA socket bound and connected by a supervisor; None to open one as the settings say.
+            needs_kernel_sas: the caller manages SAs in the kernel, so ESP in user space is an obstacle.
+
+        Raises:
+            OSError: the socket cannot be opened.
+        """
+        size = settings.receive_buffer_bytes
+        if inherited is not None:
+            ha_socket = HaSocket(inherited, receive_buffer_bytes=size)
+        else:
+            ha_socket = HaSocket.open(
+                local=settings.ha_local, remote=settings.ha_remote, receive_buffer_bytes=size
+            )
+        return cls(settings, ha_socket, limits=limits, needs_kernel_sas=needs_kernel_sas)
+
+    @property
+    def counters(self) -> dict[str, int]:
+        """What was left aside or went wrong, by name."""
+        neglected = {f"neglected_{why.name.lower()}": count for why, count in self._table.neglected.items()}
+        return {
+            **self._follower.counters,
+            **neglected,
+            "ha_refused": self._socket.refused_count,
+            "ha_foreign": self._socket.foreign_count,
+            "ha_overflow": self._socket.overflow_count,
+        }
+
+    @property
+    def heeds_expiry(self) -> bool:
+        """As at each rekey by its own configuration."""
+        return True
+
+    def events(self) -> trio.MemoryReceiveChannel[IkeDaemonEvent]:
+        """Return the one channel of events. Of each client it holds the latest event only."""
+        return self._follower.outbox.receive
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Follow charon until cancelled; survives its restarts, and closes the HA socket in the end."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._pools.run)
+                await self._follower.run(task_status=task_status)
+        finally:
+            self._socket.close()
+
+    async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Wait, for `connections_wait_ns` at most, until charon has loaded the clients' connections."""
+        wanted = {client.state.ike_sa.connection for client in clients}
+        try:
+            loaded = await self._loaded_connections(self._follower.session, wanted)
+        except IkeDaemonError as error:
+            return (error,) * len(clients)
+        return tuple(
+            None
+            if client.state.ike_sa.connection in loaded
+            else CharonRefusedError(
+                Obstacle.NO_CONNECTION.because(
+                    f"charon has no connection named {client.state.ike_sa.connection!r}"
+                )
+            )
+            for client in clients
+        )
+
+    async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Tell whether charon could take these clients as it is configured now.
+
+        CharonUnavailableError if it cannot be asked: that says nothing about the client.
+        """
+        try:
+            session = self._follower.session
+            if refusal := self._follower.peer.refusal():
+                raise CharonRefusedError(Obstacle.OTHER.because(refusal))
+            connections = session.connections
+            if connections is None:
+                connections = await self._follower.look_at_configuration(session)
+                if session.connections is None:
+                    raise CharonUnavailableError("charon has not loaded its connections yet")
+        except IkeDaemonError as error:
+            return (error,) * len(clients)
+        means = self._means(session, connections)
+        answers: list[Answer] = []
+        for number, each in enumerate(clients):
+            if number % _CHECKS_A_TURN == 0:
+                await trio.lowlevel.checkpoint()
+            try:
+                check_client(each.state, means)
+                answers.append(None)
+            except CharonRefusedError as error:
+                answers.append(error)
+        return tuple(answers)
+
+    def local_addresses(self) -> tuple[IpAddress, ...]:
+        """The gateway's own addresses in charon's connections, as far as they are given as such.
+
+        None while charon is away. They change with MeansChanged.
+        """
+        connections = self._follower.session.connections if self._follower.is_up else None
+        return tuple(
+            dict.fromkeys(
+                address
+                for connection in (connections or {}).values()
+                if connection.ike_version != "IKEv1"
+                for address in connection.local_addresses
+            )
+        )
+
+    async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Put clients into charon, passive. Answers per client; a refusal never stops the others."""
+        self._follower.start_reading()
+        async with self._follower.changing:
+            answers = [_follow(each, self._table.adopt) for each in clients]
+            numbers = [number for number, answer in enumerate(answers) if answer is None]
+            imported = await self._import([clients[number].state for number in numbers])
+            for number, answer in zip(numbers, imported, strict=True):
+                answers[number] = answer
+                if answer is None:
+                    self._passive.add(clients[number].client)
+                if answer is not None:
+                    self._table.forget(clients[number].client)
+                if isinstance(answer, CharonUnavailableError):
+                    # It may have been told already, and take the client when it wakes up.
+                    self._follower.owe(delete_messages(clients[number].state))
+        self._report("import", answers)
+        return tuple(answers)
+
+    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]:
+        """Let charon answer for imported clients, all with one flip of a segment.
+
+        Those for whom it answers already only get the message ID.
+        """
+        answers: list[Answer] = []
+        async with self._follower.changing:
+            states = [self._table.state(each.client) for each in clients]
+            activations = [
+                Activation(
+                    sa=state.ike_sa,
+                    message_id_initiator=each.message_id_initiator,
+                    is_passive=each.client in self._passive,
+                )
+                for each, state in zip(clients, states, strict=True)
+                if state is not None
+            ]
+            failed = await self._activate(activations, {each.client for each in clients})
+            for each, state in zip(clients, states, strict=True):
+                if state is None:
+                    answers.append(CharonRefusedError("the client was not imported into charon"))
+                    continue
+                answers.append(failed.get(state.ike_sa.spis))
+                if answers[-1] is None:
+                    self._passive.discard(each.client)
+                    self._follower.take(message_id_message(state.ike_sa, each.message_id_initiator))
+        self._report("activation", answers)
+        return tuple(answers)
+
+    async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
+        """Set message IDs of clients' next requests.
+
+        What charon has taken since is not undone: what it said last is read first.
+        """
+        answers: list[Answer] = []
+        messages = []
+        async with self._follower.changing:
+            self._follower.read_messages()
+            for each in requests:
+                state = self._table.state(each.client)
+                answers.append(
+                    None
+                    if state is not None
+                    else CharonRefusedError("the client is not in gossipsa's table of charon's clients")
+                )
+                if state is None:
+                    continue
+                expected = state.ike_sa.message_id_responder
+                if expected < each.message_id or (each.is_repeated and expected == each.message_id + 1):
+                    messages.append(expected_request_message(state.ike_sa, each.message_id))
+            try:
+                datagrams = encode_in_each(messages, self._follower.session.wire_formats)
+                await self._follower.sender.send_until_read(datagrams)
+            except CharonUnavailableError as error:
+                return (error,) * len(requests)
+            for message in messages:
+                self._follower.take(message)
+        return tuple(answers)
+
+    async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
+        """Drop clients from charon, and their kernel SAs, without a word to them."""
+        async with self._follower.changing:
+            states = {client: self._table.state(client) for client in clients}
+            held = {client: state for client, state in states.items() if state is not None}
+            self._passive.difference_update(clients)
+            for client in held:
+                self._table.forget(client)
+            messages = [
+                message
+                for state in held.values()
+                for message in (*self._pools.leave_marked(state), *delete_messages(state))
+            ]
+            try:
+                await self._delete(messages, self._follower.session)
+            except CharonUnavailableError as error:
+                if self._follower.is_up:
+                    return (error,) * len(clients)
+                self._follower.owe(messages)
+                held.clear()
+        return tuple(
+            None if client in held else ClientNotHeldError("charon does not have the client")
+            for client in clients
+        )
+
+    async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
+        """Follow clients that charon holds from before our start; return those that it does hold.
+
+        What charon sent meanwhile is read first, so that a client that was rekeyed is found. Passive IKE_SAs
+        are left from an import that an earlier instance did not finish. They are deleted even if a record
+        names them, because their SAs may still count from zero. Established IKE_SAs without a record are
+        requested again, which makes charon rekey all its CHILD_SAs.
+        """
+        held: list[ClientId] = []
+        async with self._follower.changing:
+            async for some in in_turns(clients, CLIENTS_A_TURN):
+                for each in some:
+                    _follow(each, self._table.take_up)
+            self._follower.start_reading()
+            try:
+                session = self._follower.session
+                self._follower.read_messages()
+                before = self._table.ike_sas()
+                listed = await self._follower.list_all(session)
+                unfinished: list[ListedIkeSa] = []
+                async for some in in_turns(clients, CLIENTS_A_TURN):
+                    for each in some:
+                        if (sa := self._unfinished_import(each.client, listed)) is not None:
+                            unfinished.append(sa)
+                        elif self._is_held(each.client, listed, before):
+                            held.append(each.client)
+                await self._delete(map(_delete_of, unfinished), session)
+                await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
+            except IkeDaemonError as error:
+                logger.warning("cannot adopt the clients that charon already has: %s", error)
+            for client in {each.client for each in clients}.difference(held):
+                self._table.forget(client)
+        return tuple(held)
+
+    async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
+        """Lease none of these virtual addresses. Raises IkeDaemonError."""
+        await self._pools.keep(addresses)
+
+    async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
+        """Ask charon to rekey a CHILD_SA. Raises IkeDaemonError."""
+        await self._rekey(
+            self._known(client),
+            "child-id",
+            lambda session: session.children.pop(child.inbound_spi, None),
+            what=f"CHILD_SA with inbound SPI {child.inbound_spi:08x}",
+        )
+
+    async def rekey_unknown_children(self, client: ClientId) -> None:
+        """Ask charon to rekey the CHILD_SAs that were there before we listened. Raises IkeDaemonError."""
+        state, session = self._known(client), self._follower.session
+        listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)
+        known = {child.inbound_spi for child in state.children}
+        for child in listed.children if listed is not None else ():
+            if child.inbound_spi not in known:
+                await session.commands.request("rekey", {"child-id": child.unique_id})
+
+    async def rekey_ike_sa(self, client: ClientId) -> None:
+        """Ask charon to rekey the client's IKE_SA. Raises IkeDaemonError."""
+        known = self._known(client)
+        spis = known.ike_sa.spis
+        await self._rekey(
+            known, "ike-id", lambda session: session.ike_sas.pop(spis, None), what=f"IKE_SA {spis}"
+        )
+
+    def _known(self, client: ClientId) -> ClientState:
+        state = self._table.state(client)
+        if state is None:
+            raise CharonRefusedError("the client is not in gossipsa's table of charon's clients")
+        return state
+
+    async def _rekey(
+        self, state: ClientState, argument: str, number_in: Callable[[Session], str | None], *, what: str
+    ) -> None:
+        session = self._follower.session
+        number = number_in(session)
+        if number is not None:
+            # A client that was put in anew since it was listed has other numbers.
+            with suppress(CharonRefusedError):
+                await session.commands.request("rekey", {argument: number})
+                return
+        await _ask_for_numbers(session, state.ike_sa.connection)
+        number = number_in(session)
+        if number is None:
+            raise CharonRefusedError(f"charon has no {what}")
+        await session.commands.request("rekey", {argument: number})
+
+    def _means(self, session: Session, connections: Connections) -> CharonMeans:
+        return CharonMeans(
+            connections=connections,
+            algorithms=session.algorithms,
+            plugins=session.plugins,
+            formats=session.wire_formats,
+            message_bytes_max=self._settings.ha_message_bytes_max,
+        )
+
+    async def _import(self, states: Sequence[ClientState]) -> Sequence[Answer]:
+        try:
+            session = self._follower.session
+            wanted = {sa.connection for state in states for sa in state.ike_sas}
+            connections = await self._loaded_connections(session, wanted)
+            return await self._importer.install(
+                states, means=self._means(session, connections), listing=session.listing
+            )
+        except IkeDaemonError as error:
+            return (error,) * len(states)
+
+    async def _loaded_connections(self, session: Session, wanted: set[str]) -> Connections:
+        """List charon's connections; one that has just started gets time to load those that are wanted."""
+        connections = self._follower.recent_configuration(session)
+        if not wanted <= connections.keys():
+            connections = await self._follower.look_at_configuration(session)
+        with trio.move_on_at(session.began_s + self._settings.connections_wait_ns / 1e9):
+            while not wanted <= connections.keys():
+                await trio.sleep(_CONNECTIONS_POLL_S)
+                connections = await self._follower.look_at_configuration(session)
+        return connections
+
+    async def _activate(
+        self, activations: Sequence[Activation], chosen: set[ClientId]
+    ) -> dict[IkeSpis, IkeDaemonError]:
+        """Activate; return why for those that are not active."""
+        if not activations:
+            return {}
+        try:
+            await self._pools.before_activation()
+            session = self._follower.session
+            return await self._activator.activate(
+                activations,
+                wire_formats=session.wire_formats,
+                segment_count=self._follower.segment_count,
+                other_clients=self._table.remote_addresses(without=chosen),
+                other_passive=[
+                    state.ike_sa
+                    for client in self._passive
+                    if client not in chosen and (state := self._table.state(client)) is not None
+                ],
+                connecting=partial(self._follower.connecting, session),
+                listing=session.listing,
+                has_named_segments=session.has_named_segments,
+            )
+        except IkeDaemonError as error:
+            return {each.sa.spis: error for each in activations}
+
+    def _unfinished_import(
+        self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa]
+    ) -> ListedIkeSa | None:
+        """Return the client's IKE_SA if it is passive and this instance did not import it."""
+        spis = self._table.ike_sa_of(client)
+        sa = None if spis is None else listed.get(spis)
+        return sa if sa is not None and sa.state == PASSIVE and client not in self._passive else None
+
+    def _is_held(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]) -> bool:
+        """True if charon has a client. An IKE_SA that was made while it listed may be in no list."""
+        spis = self._table.ike_sa_of(client)
+        return spis is not None and (spis in listed or spis not in before)
+
+    async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: Session) -> None:
+        unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]
+        await self._delete([_delete_of(sa) for sa in unknown if sa.state == PASSIVE], session)
+        if any(sa.state == ESTABLISHED for sa in unknown):
+            self._follower.want_resync()
+
+    async def _delete(self, messages: Iterable[HaMessage], session: Session) -> None:
+        datagrams = encode_in_each(messages, session.wire_formats)
+        # Deletes may come twice.
+        await self._follower.sender.send_until_read(datagrams)
+
+    def _report(self, what: str, answers: Sequence[Answer]) -> None:
+        reasons = Counter(str(answer) for answer in answers if answer is not None)
+        for reason, count in reasons.items():
+            self._follower.counters[f"{what}_refused"] += count
+            logger.warning("%s failed for %s: %s", what, plural(count, "client"), reason)
+
+
+def _follow(each: ImportClient, take: Callable[[ClientId, ClientState], None]) -> Answer:
+    try:
+        take(each.client, each.state)
+    except CallerError as error:
+        return CharonRefusedError(str(error))
+    return None
+
+
+async def _ask_for_numbers(session: Session, connection: str) -> None:
+    """Of all SAs of a connection at once: many clients are rekeyed after a takeover, and a list is dear."""
+    listed = await session.listing.ike_sas(connection=connection)
+    session.ike_sas = {sa.spis: sa.unique_id for sa in listed.values()}
+    session.children = {child.inbound_spi: child.unique_id for sa in listed.values() for child in sa.children}
+
+
+def _delete_of(sa: ListedIkeSa) -> HaMessage:
+    ike_id = IkeId(version=2, spis=sa.spis, we_initiated=sa.we_initiated)
+    return HaMessage(MessageType.IKE_DELETE, ((Attribute.IKE_ID, ike_id),))

@@ -1,0 +1,51 @@
+"""A queue of IKE daemon events that keeps only the latest event of each client.
+
+A slow reader therefore causes no unbounded backlog, and sees at most one batch of outdated events.
+"""
+
+from __future__ import annotations
+
+from itertools import count
+
+import trio
+
+from gossipsa.backends.batches import AT_ONCE_MAX
+from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted, IkeDaemonEvent, MeansChanged
+from gossipsa.identifiers import ClientId
+
+
+class EventOutbox:
+    """Holds at most one event per client. The rare start and stop events of charon are all kept, in order."""
+
+    def __init__(self) -> None:
+        self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](AT_ONCE_MAX)
+        self._pending: dict[ClientId | int | type[MeansChanged], IkeDaemonEvent] = {}
+        self._numbers = count()
+        self._wake = trio.Event()
+
+    def put(self, event: IkeDaemonEvent) -> None:
+        """Append an event, dropping any queued event of the same client."""
+        key: ClientId | int | type[MeansChanged]
+        match event:
+            case ClientChanged(client=client) | ClientDeleted(client=client):
+                key = client
+            case MeansChanged():
+                key = MeansChanged
+            case _:
+                key = next(self._numbers)
+        self._pending.pop(key, None)
+        self._pending[key] = event
+        self._wake.set()
+
+    async def pump(self) -> None:
+        """Pass queued events to the `receive` channel until cancelled."""
+        while True:
+            while self._pending:
+                # Remove the event before sending, so that a newer one can be queued meanwhile.
+                event = self._pending.pop(next(iter(self._pending)))
+                try:
+                    self._send.send_nowait(event)
+                except trio.WouldBlock:
+                    await self._send.send(event)
+            self._wake = trio.Event()
+            await self._wake.wait()

@@ -1,0 +1,531 @@
+"""Tracks charon's clients across its restarts, and turns HA messages and VICI events into client events.
+
+HA messages describe the SAs, and VICI events report address changes. charon's death is detected at once,
+because the kernel closes its VICI connection.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+import trio
+
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.ike_daemon import (
+    ClientChanged,
+    ClientDeleted,
+    IkeDaemonStarted,
+    IkeDaemonStopped,
+    MeansChanged,
+)
+from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
+from gossipsa.backends.strongswan.client_table import ClientTable, Neglected
+from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.event_outbox import EventOutbox
+from gossipsa.backends.strongswan.ha_attributes import (
+    Attribute,
+    MessageType,
+    WireFormat,
+    release_numbers,
+    wire_formats_of_release,
+)
+from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, decode, encode_in_each, format_of
+from gossipsa.backends.strongswan.ha_peer import HaPeer
+from gossipsa.backends.strongswan.ha_sender import HaSender
+from gossipsa.backends.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
+from gossipsa.backends.strongswan.import_plan import resync_message
+from gossipsa.backends.strongswan.listing import CharonListing
+from gossipsa.backends.strongswan.pulse import until_silent
+from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan.sa_listing import (
+    ESTABLISHED,
+    UNNAMED,
+    Connections,
+    ListedIkeSa,
+    endpoint,
+    ike_sas_in,
+)
+from gossipsa.backends.strongswan.sa_translation import uncarried_child
+from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.suitability import plugin_obstacle
+from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection
+from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
+from gossipsa.errors import IkeDaemonError
+from gossipsa.identifiers import ClientId, Endpoint, IpAddress
+from gossipsa.ipsec.security_association import IkeSpis, Uncarried
+
+logger = logging.getLogger(__name__)
+
+CLIENTS_A_TURN = 512
+"""How many of charon's clients to process before yielding to other tasks: about 3 ms of work."""
+
+_RECONNECT_S = 0.05
+_EXPIRE_S = 0.25
+_RESYNC_PAUSE_S = 60.0
+_REKEYS_SINCE = (5, 5, 2)
+"""The first strongSwan release with the VICI command `rekey`."""
+_EVENTS = ("ike-updown", "ike-update")
+_PER_CPU_SINCE = (6, 0, 2)
+_CRASHES_ON_HALF_OPEN = (6, 0, 1)
+"""The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
+_INTERFACE_ID = Uncarried(
+    inbound_spi=0, what="the connection sets an if_id; set it on the connection's children instead"
+)
+# No event reports newly loaded connections, so they are polled. Listing 1,000 takes charon some milliseconds.
+_CONFIGURATION_S = 2.0
+_NEW_CONFIGURATION_S = 0.25
+_NEW_FOR_S = 10.0
+_SEGMENT_COUNT = "charon.plugins.ha.segment_count"
+_RECENT_S = 1.0
+"""How long a listing of connections is reused, so that the batches of a takeover can share one."""
+_LISTING_SHARE = 0.02
+"""The largest share of time to spend on listing connections."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Session:
+    """The connection to one charon process, and what is known about that process.
+
+    Attributes:
+        silence: the error with which the session was ended because charon hung, or None.
+    """
+
+    events: ViciConnection
+    commands: ViciCommands
+    listing: CharonListing
+    readable_formats: tuple[WireFormat, ...]
+    """The HA formats that charon's release may use."""
+    wire_formats: tuple[WireFormat, ...]
+    """The formats in which to send: all possible ones, until a message from charon shows which it uses."""
+    began_s: float
+    """When the session began, on trio's clock."""
+    children: dict[int, str] = field(default_factory=dict)
+    """Cache of charon's unique IDs of CHILD_SAs, by inbound SPI."""
+    ike_sas: dict[IkeSpis, str] = field(default_factory=dict)
+    """Cache of charon's unique IDs of IKE_SAs, filled from the same listings."""
+    connections: Connections | None = None
+    """charon's connections at the last listing; None while charon may still be loading them."""
+    listed_s: float = -math.inf
+    """When `connections` was listed, on trio's clock."""
+    algorithms: frozenset[str]
+    """The algorithms that charon's plugins provide; empty if charon does not report them."""
+    plugins: frozenset[str] = frozenset()
+    """Names of charon's loaded plugins, without kernel-libipsec if SAs need not be in the kernel."""
+    has_named_segments: bool = False
+    """True if charon or its configuration has confirmed the segment count."""
+    silence: IkeDaemonError | None = None
+
+    def end(self, why: IkeDaemonError) -> None:
+        """End the session of an unresponsive charon. This wakes the task that waits for its events."""
+        self.silence = why
+        self.events.close()
+
+
+class CharonFollower:
+    """Keeps the client table in sync with charon.
+
+    Attributes:
+        table: charon's clients.
+        outbox: events that the daemon has not read yet.
+        peer: checks that the other end of the HA link is charon.
+        sender: sends HA messages to charon.
+        changing: the lock for changes to charon's state, which would interfere with each other.
+        segment_count: charon's number of HA segments.
+        counters: error counts, by name.
+    """
+
+    def __init__(
+        self,
+        settings: CharonSettings,
+        ha_socket: HaSocket,
+        table: ClientTable,
+        *,
+        needs_kernel_sas: bool = False,
+    ) -> None:
+        self._harmless_plugins = frozenset(() if needs_kernel_sas else ("kernel-libipsec",))
+        self._settings = settings
+        self._socket = ha_socket
+        self.table = table
+        self.outbox = EventOutbox()
+        queue = ReceiveQueue(local=settings.ha_remote, remote=settings.ha_local)
+        self.peer = HaPeer(ha_local=settings.ha_local, ha_remote=settings.ha_remote)
+        self.sender = HaSender(ha_socket, queue, timeout_ns=settings.command_timeout_ns, peer=self.peer)
+        self.changing = trio.Lock()
+        self.segment_count = settings.segment_count
+        self.counters: Counter[str] = Counter()
+        self._complaints: Counter[str] = Counter()
+        self._session: Session | None = None
+        self._last_process: CharonProcess | str | None = None
+        self._from_dead_charon: tuple[ClientId, ...] = ()
+        self._owed: list[HaMessage] = []
+        self._may_read = trio.Event()
+        self._has_session = trio.Event()
+        self._resync_wanted = trio.Event()
+        self._overflow_seen = 0
+        self._roamed: dict[IkeSpis, tuple[Endpoint, Endpoint]] | None = None
+        """During `list_all`: the new local and remote endpoints of IKE_SAs that moved meanwhile."""
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Follow charon until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.outbox.pump)
+            nursery.start_soon(self._follow_messages)
+            nursery.start_soon(self._follow_charon)
+            nursery.start_soon(self._expire)
+            nursery.start_soon(self._resync_when_wanted)
+            nursery.start_soon(self._watch_configuration)
+            nursery.start_soon(self._watch_pulse)
+            task_status.started()
+
+    @property
+    def is_up(self) -> bool:
+        """True while there is a VICI session with charon."""
+        return self._session is not None
+
+    @property
+    def session(self) -> Session:
+        """The session with the running charon. Raises CharonUnavailableError if there is none."""
+        if self._session is None:
+            raise CharonUnavailableError("gossipsa is not connected to charon")
+        return self._session
+
+    def start_reading(self) -> None:
+        """Start reading HA messages. They wait in the socket until the existing clients are adopted."""
+        self._may_read.set()
+
+    def read_messages(self) -> None:
+        """Process all HA messages that are waiting in the socket."""
+        while self._read_batch() == BATCH_DATAGRAMS_MAX:
+            pass
+
+    def take(self, message: HaMessage) -> None:
+        """Apply an HA message to the table, as if charon had sent it."""
+        self._emit(self.table.handle(message, now_ns=_now_ns()))
+
+    async def list_all(self, session: Session) -> dict[IkeSpis, ListedIkeSa]:
+        """List all IKE_SAs, and update their addresses in the table. Raises the errors of a VICI request.
+
+        The caller holds `changing`. A long listing takes seconds, so the table may be newer than the result.
+        """
+        roamed = self._roamed = {}
+        try:
+            listed = await session.listing.ike_sas()
+            self.read_messages()
+            async for some in in_turns(tuple(listed.values()), CLIENTS_A_TURN):
+                for sa in some:
+                    local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
+                    if local is not None and remote is not None and sa.state == ESTABLISHED:
+                        self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
+        finally:
+            self._roamed = None
+        return listed
+
+    def want_resync(self) -> None:
+        """Schedule a full resync from charon. Resyncs are rate-limited."""
+        self._resync_wanted.set()
+
+    def owe(self, messages: Iterable[HaMessage]) -> None:
+        """If charon is unreachable, keep the messages and send them when the same process responds again."""
+        if not self.is_up:
+            self._owed += messages
+
+    def _warn_sparingly(self, what: str, *, times: int = 1) -> None:
+        """Log a recurring warning on its first occurrence, and whenever its count has doubled."""
+        before = self._complaints[what]
+        self._complaints[what] += times
+        if before.bit_length() != self._complaints[what].bit_length():
+            logger.warning("%s (occurrences: %d)", what, self._complaints[what])
+
+    async def _follow_messages(self) -> None:
+        with trio.move_on_after(self._settings.adoption_wait_ns / 1e9):
+            await self._may_read.wait()
+        self.start_reading()
+        while True:
+            # Messages from a newly started charon can be decoded only once its release is known.
+            await self._has_session.wait()
+            await self._socket.wait_readable()
+            self._read_batch()
+            await trio.lowlevel.checkpoint()
+
+    def _read_batch(self) -> int:
+        session = self._session
+        if session is None:
+            return 0
+        batch = self._socket.receive_batch()
+        if batch and (refusal := self.peer.refusal()):
+            self.counters["ha_untrusted"] += len(batch)
+            self._warn_sparingly(f"HA messages are discarded: {refusal}", times=len(batch))
+            return len(batch)
+        for data in batch:
+            try:
+                wire_format = format_of(data, session.readable_formats)
+                message = decode(data, wire_format)
+            except HaDecodeError as error:
+                self.counters["ha_undecodable"] += 1
+                self._warn_sparingly(f"ignored an HA message: {error}")
+                continue
+            session.wire_formats = (wire_format,)
+            if message.type is MessageType.RESYNC:
+                self._note_segments(message)
+                session.has_named_segments = True
+            self.take(message)
+        if self._socket.overflow_count != self._overflow_seen:
+            self._overflow_seen = self._socket.overflow_count
+            logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
+            self._resync_wanted.set()
+        return len(batch)
+
+    def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
+        for event in events:
+            self.outbox.put(event)
+
+    def _note_segments(self, message: HaMessage) -> None:
+        """Take the segment count from the RESYNC in which charon lists all its segments at startup."""
+        count = max(message.values(Attribute.SEGMENT, int), default=0)
+        if count != self.segment_count and 1 <= count <= SEGMENTS_MAX:
+            logger.warning(
+                "charon has %d HA segments, but ike.segment_count is %d; set both to the same value",
+                count,
+                self.segment_count,
+            )
+            self.segment_count = count
+
+    async def _expire(self) -> None:
+        neglected = self.table.neglected.copy()
+        while True:
+            await trio.sleep(_EXPIRE_S)
+            self._emit(self.table.expire(now_ns=_now_ns()))
+            for why, count in (self.table.neglected - neglected).items():
+                # Other gateways' liveness probes routinely cause messages about unknown IKE_SAs.
+                if why is not Neglected.UNKNOWN_IKE_SA:
+                    self._warn_sparingly(f"HA messages: {why.value}", times=count)
+            neglected = self.table.neglected.copy()
+
+    async def _resync_when_wanted(self) -> None:
+        while True:
+            await self._resync_wanted.wait()
+            session = self._session
+            if session is not None:
+                self._resync_wanted = trio.Event()
+                await self._resync(session)
+            await trio.sleep(_RESYNC_PAUSE_S if session is not None else _RECONNECT_S)
+
+    async def _resync(self, session: Session) -> None:
+        """Ask charon to send all its SAs again."""
+        self.counters["resyncs"] += 1
+        logger.warning("requesting a full resync from charon, which rekeys the CHILD_SAs of all its clients")
+        try:
+            async with self.changing:
+                message = resync_message(self.segment_count)
+                await self.sender.send_until_read(encode_in_each((message,), session.wire_formats))
+                # The resync repeats each IKE_SA's original addresses, so get the current ones over VICI.
+                await self.list_all(session)
+        except IkeDaemonError as error:
+            logger.warning("the resync with charon failed: %s", error)
+
+    async def _watch_configuration(self) -> None:
+        """Poll charon's connections, to notice when they are loaded or changed."""
+        while True:
+            await self._has_session.wait()
+            session = self._session
+            pause_s = _RECONNECT_S
+            if session is not None:
+                began_s = trio.current_time()
+                try:
+                    await self.look_at_configuration(session)
+                except IkeDaemonError as error:
+                    self._warn_sparingly(f"cannot list charon's connections: {error}")
+                now_s = trio.current_time()
+                is_new = now_s - session.began_s < _NEW_FOR_S
+                pause_s = _NEW_CONFIGURATION_S if is_new else _CONFIGURATION_S
+                pause_s = max(pause_s, (now_s - began_s) / _LISTING_SHARE)
+            await trio.sleep(pause_s)
+
+    async def _watch_pulse(self) -> None:
+        """End the session if charon hangs."""
+        while True:
+            await self._has_session.wait()
+            session = self._session
+            if session is not None and session.silence is None:
+                process = process_behind(session.events.socket)
+                try:
+                    await until_silent(
+                        self._settings.vici_path, process, timeout_ns=self._settings.command_timeout_ns
+                    )
+                except IkeDaemonError as error:
+                    session.end(error)
+            await trio.sleep(_RECONNECT_S)
+
+    def recent_configuration(self, session: Session) -> Connections:
+        """Return charon's connections if the last listing is recent, otherwise an empty mapping."""
+        is_recent = trio.current_time() - session.listed_s < _RECENT_S
+        return session.connections or {} if is_recent else {}
+
+    async def look_at_configuration(self, session: Session) -> Connections:
+        """List charon's connections, and emit an event if they changed. Raises the errors of a VICI request.
+
+        An empty list is ignored until a newly started charon has had time to load its connections.
+        """
+        connections = await session.listing.connections()
+        session.listed_s = trio.current_time()
+        age_s = trio.current_time() - session.began_s
+        is_loading = session.connections is None and age_s < self._settings.connections_wait_ns / 1e9
+        if connections != session.connections and (connections or not is_loading):
+            session.connections = connections
+            self.outbox.put(MeansChanged())
+        return connections
+
+    async def connecting(self, session: Session) -> tuple[IpAddress, ...]:
+        """Return the addresses of connecting clients, whose IKE_SAs a flip of their segment would destroy.
+
+        charon announces an IKE_SA over HA once it has keys, with the client's second message. Until then the
+        IKE_SA has no connection, and VICI lists it as unnamed.
+        """
+        listing = session.listing
+        if not session.wire_formats[-1].destroys_half_open or not await listing.half_open_count():
+            return ()
+        unnamed = await listing.ike_sas(connection=UNNAMED)
+        self.read_messages()
+        begun = (sa.remote.address for sa in unnamed.values() if sa.remote is not None)
+        return (*begun, *self.table.half_open_addresses())
+
+    async def _follow_charon(self) -> None:
+        complaint = ""
+        while True:
+            try:
+                await self._follow_one_session()
+            except IkeDaemonError as error:
+                if self._session is not None:
+                    self._stopped(self._session.silence or error)
+                elif str(error) != complaint:
+                    complaint = str(error)
+                    logger.warning("cannot connect to charon, retrying: %s", complaint)
+            await trio.sleep(_RECONNECT_S)
+
+    async def _follow_one_session(self) -> None:
+        path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
+        events = await ViciConnection.connect(path, timeout_ns=timeout_ns)
+        commands = ViciCommands(path, timeout_ns=timeout_ns)
+        try:
+            for event in _EVENTS:
+                try:
+                    await events.register([event])
+                except CharonRefusedError:
+                    logger.warning(
+                        "charon has no VICI event %s, so gossipsa does not notice when a client changes "
+                        "its address; upgrade to strongSwan 5.9.2 or later",
+                        event,
+                    )
+            await self._started(commands, events)
+            while True:
+                self._take_vici(*await events.next_event())
+        finally:
+            events.close()
+            commands.close()
+
+    async def _started(self, commands: ViciCommands, events: ViciConnection) -> None:
+        release = text(await commands.request("version"), "version")
+        wire_formats = wire_formats_of_release(release)
+        if not wire_formats:
+            raise CharonUnavailableError(
+                f"strongSwan {release!r} uses an HA protocol version that gossipsa does not support"
+            )
+        if release_numbers(release) < _REKEYS_SINCE:
+            logger.warning(
+                "strongSwan %s cannot rekey CHILD_SAs on request, so clients that fail over to here can "
+                "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
+                release,
+            )
+        if release_numbers(release) == _CRASHES_ON_HALF_OPEN:
+            logger.warning(
+                "charon 6.0.1 crashes if a client starts to connect during a takeover (strongSwan issue "
+                "2781); upgrade to 6.0.2, or set the log level of `ike` to 0 in all of charon's loggers"
+            )
+        if release_numbers(release) >= _PER_CPU_SINCE:
+            await events.register(["child-updown"])
+        listing = CharonListing(commands, listing_sas_max=self._settings.listing_sas_max)
+        life = process_behind(events.socket) or await listing.started_at()
+        is_first = self._last_process is None
+        resumed = await listing.ike_sa_count() > 0 if is_first else life == self._last_process
+        algorithms = await listing.algorithms()
+        plugins = frozenset(await listing.plugins()) - self._harmless_plugins
+        self.peer.expect(uid=user_behind(events.socket), plugins=plugins)
+        if refusal := self.peer.refusal():
+            logger.warning("the HA link is not used, so no client can fail over: %s", refusal)
+        self.sender.is_heard = True
+        while resumed and self._owed:
+            owed = tuple(self._owed)
+            await self.sender.send_until_read(encode_in_each(owed, wire_formats))
+            del self._owed[: len(owed)]
+        # No `await` from here on: other tasks must see `_last_process` and the session change together.
+        if not resumed:
+            for client in self._from_dead_charon:
+                self.table.forget(client)
+            self.start_reading()
+            self._owed.clear()
+        self._from_dead_charon = ()
+        self._last_process = life
+        self._session = Session(
+            events=events,
+            commands=commands,
+            listing=listing,
+            readable_formats=wire_formats,
+            wire_formats=wire_formats,
+            began_s=trio.current_time(),
+            algorithms=algorithms,
+            plugins=plugins,
+            has_named_segments=read_settings().get(_SEGMENT_COUNT) == str(self.segment_count),
+        )
+        logger.info("connected to charon %s", release)
+        self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
+        self._has_session.set()
+
+    def _stopped(self, error: Exception) -> None:
+        logger.warning("lost the connection to charon: %s", error)
+        self.counters["charon_stops"] += 1
+        # Report charon's last messages, such as the deletions of an orderly shutdown, before its stop.
+        self.start_reading()
+        self.read_messages()
+        self._session = None
+        self._has_session = trio.Event()
+        self.sender.is_heard = False
+        self._from_dead_charon = self.table.clients()
+        self.outbox.put(IkeDaemonStopped())
+
+    def _take_vici(self, name: str, message: ViciMessage) -> None:
+        local, remote = endpoint(message, "local"), endpoint(message, "remote")
+        for sa in ike_sas_in(message):
+            if name == "ike-update" and local is not None and remote is not None:
+                # The IKE_SA's section has the old addresses. The new ones are at the top level.
+                self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
+                if self._roamed is not None:
+                    self._roamed[sa.spis] = (local, remote)
+            elif name == "ike-updown" and text(message, "up") != "yes":
+                # This event is the only notification that a passive IKE_SA was deleted.
+                self._emit(self.table.ike_sa_lost(sa.spis, now_ns=_now_ns()))
+            elif name == "ike-updown" and sa.has_interface_id:
+                # The HA messages that announce this IKE_SA may still be in the socket.
+                self.read_messages()
+                self._emit(self.table.cannot_be_carried(sa.spis, _INTERFACE_ID))
+            elif name == "child-updown":
+                self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
+
+    def _take_per_cpu(self, sa: ListedIkeSa, *, is_up: bool) -> None:
+        """Track per-CPU CHILD_SAs, which HA messages do not report and which cannot fail over."""
+        for child in sa.children:
+            if child.is_per_cpu and is_up:
+                self.read_messages()
+                part = uncarried_child(child.name, child.inbound_spi, "is a per-CPU SA")
+                self._emit(self.table.cannot_be_carried(sa.spis, part))
+            elif child.is_per_cpu:
+                self._emit(self.table.child_gone(sa.spis, child.inbound_spi))
+
+
+def _now_ns() -> int:
+    return int(trio.current_time() * 1e9)

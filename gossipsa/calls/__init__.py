@@ -1,1 +1,0 @@
-"""How a client is told where its gateway is."""

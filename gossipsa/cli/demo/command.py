@@ -1,0 +1,49 @@
+"""`gossipsa demo`: a failover on this machine, in the terminal or in a browser."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+
+from gossipsa.cli.demo.arguments import (
+    add_failover_arguments,
+    add_mesh_arguments,
+    add_port,
+    check_playground,
+    demo_options,
+)
+from gossipsa.errors import GossipsaError
+
+
+def add_demo(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of the command."""
+    parser.add_argument(
+        "--web", action="store_true", help="serve a web page on which you cause the failures yourself"
+    )
+    add_port(parser)
+    add_mesh_arguments(parser)
+    add_failover_arguments(parser, out=None, picture_format="svg")
+    parser.set_defaults(command=partial(_demo, parser))
+
+
+def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    for name in ("rate", "out", "format") if options.web else ("port",):
+        if getattr(options, name) != parser.get_default(name):
+            parser.error(f"--{name} {'cannot be used with' if options.web else 'requires'} --web")
+    if options.web:
+        from gossipsa.cli.demo.playground import DaemonPlayground  # noqa: PLC0415
+        from gossipsa.cli.demo.playground_page import serve_playground  # noqa: PLC0415
+
+        check_playground(parser, options)
+        mesh = DaemonPlayground(gateways=options.gateways, clients=options.clients)
+        serve_playground(mesh, port=options.port)
+        return
+    from gossipsa.cli.demo.run import run_until_interrupted  # noqa: PLC0415
+
+    if options.out is None and options.format != parser.get_default("format"):
+        parser.error("--format requires --out")
+    if not run_until_interrupted(demo_options(parser, options)).is_success:
+        raise GossipsaError(
+            "the demo's checks failed. An overloaded machine can cause this: try again with fewer --clients"
+        )
+    print("\nNext: `gossipsa demo --web` lets you kill, pause and disconnect gateways in a browser.")

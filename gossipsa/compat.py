@@ -1,0 +1,79 @@
+"""Keeps the import paths of earlier releases working.
+
+`compat_table` lists the modules that have moved. Importing an old path gives a proxy module that reads the
+attributes of the current one. The product itself imports only current paths.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Any
+
+from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
+
+_PREFIX = "gossipsa."
+_CURRENT = MOVED_FROM_0_1 | MOVED
+_PACKAGES = {old.rpartition(".")[0] for old in _CURRENT}
+_RELEASED = {_PREFIX + current: _PREFIX + old for old, current in MOVED.items() if old not in _PACKAGES}
+
+
+def install() -> None:
+    """Make the old paths importable.
+
+    The finder goes first: a `__pycache__` left in an old package's directory would otherwise be imported as
+    an empty namespace package.
+    """
+    sys.meta_path.insert(0, _OldPathImporter())
+
+
+def old_paths() -> list[str]:
+    """Every old module path that can still be imported."""
+    return [_PREFIX + old for old in _CURRENT]
+
+
+def released_path(module: str) -> str:
+    """The path that a module had in version 0.2.0. Log filters match it in the `logger` field of events."""
+    return _RELEASED.get(module, module)
+
+
+class _OldModule(ModuleType):
+    """Stands for a module under its old path."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name == "__all__":
+            return [each for each in dir(self) if not each.startswith("_")]
+        if name.startswith("__"):
+            raise AttributeError(name)
+        old = self.__name__.removeprefix(_PREFIX)
+        if f"{old}.{name}" in _CURRENT:
+            return import_module(f"{self.__name__}.{name}")
+        path, _, current = RENAMED.get(old, {}).get(name, name).rpartition(":")
+        return getattr(import_module(_PREFIX + (path or _CURRENT[old])), current)
+
+    def __dir__(self) -> list[str]:
+        old = self.__name__.removeprefix(_PREFIX)
+        names = (*dir(import_module(_PREFIX + _CURRENT[old])), *RENAMED.get(old, ()))
+        return sorted({name for name in names if not name.startswith("__")})
+
+
+class _OldPathImporter:
+    """A finder and loader for `sys.meta_path`."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        old = name.removeprefix(_PREFIX)
+        if old == name or old not in _CURRENT:
+            return None
+        # The base class `importlib.abc.Loader` is optional, and slow to import.
+        return ModuleSpec(name, self, is_package=old in _PACKAGES)  # type: ignore[arg-type]
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        return _OldModule(spec.name)
+
+    def exec_module(self, module: ModuleType) -> None:
+        module.__doc__ = import_module(_PREFIX + _CURRENT[module.__name__.removeprefix(_PREFIX)]).__doc__

@@ -1,0 +1,55 @@
+"""What an operator sees of the service addresses that this gateway knows."""
+
+from __future__ import annotations
+
+from gossipsa.core.addresses.address import ServiceAddress
+from gossipsa.core.addresses.part import Part
+from gossipsa.core.addresses.served_clients import Count
+from gossipsa.status import AddressStatus
+
+_S = 1_000_000_000
+
+
+class AddressInspection(Part):
+    """Changes nothing."""
+
+    def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
+        """All that are known, in their order."""
+        counts = self._clients.count([known.address for known in self._known.held()], now_ns)
+        homes = self._takers.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
+        return tuple(
+            self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns)
+            for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
+        )
+
+    def _status(self, known: ServiceAddress, home: str, count: Count | None, now_ns: int) -> AddressStatus:
+        others = [name for name in known.claims if self._peers.is_live(name)]
+        if count is not None:
+            return AddressStatus(
+                address=str(known.address),
+                home=home,
+                holder=self._me.gateway,
+                others=tuple(others),
+                since_s=(now_ns - known.since_ns) // _S,
+                reason=known.reason.name.lower(),
+                takers=self._takers.order(known.address),
+                pinned=known.is_pinned,
+                state=known.state.value,
+                clients=count.clients,
+                kept=dict(count.kept),
+            )
+        holder = known.holder
+        if holder is None:
+            return AddressStatus(address=str(known.address), home=home, state=known.state.value)
+        claim = known.claims[holder]
+        return AddressStatus(
+            address=str(known.address),
+            home=home,
+            holder=holder,
+            others=tuple(name for name in others if name != holder),
+            since_s=claim.held_s + (now_ns - known.heard_ns[holder]) // _S,
+            reason=claim.reason.name.lower(),
+            takers=claim.takers,
+            pinned=claim.pinned,
+            state=known.state.value,
+        )

@@ -1,0 +1,130 @@
+"""What others are told of the addresses that are here, and where copies of their clients belong."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress
+from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.addresses.served_clients import Copies
+from gossipsa.core.addresses.states import State
+from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, Reason, TellAddresses
+from gossipsa.identifiers import GatewayName, Holder, IpAddress
+
+_S = 1_000_000_000
+_ANSWER_NS = _S // 2
+"""A reachable client confirms a redirect within this time."""
+
+
+class AddressNews(Part):
+    """All is said at once, to whom it concerns, at the end of a run of the core."""
+
+    def __init__(self, shared: Shared, *, copies: Copies, paths: Paths | None = None) -> None:
+        super().__init__(shared)
+        self._copies = copies
+        self._paths = paths
+        self._postponed_ns: dict[GatewayName, int] = {}
+        """By gateway, until when its message waits for a client's answer."""
+        self._to_tell: dict[GatewayName, None] = {}
+        self._has_changed = False
+        self._turn = 0
+        """Of the gateways that live, who hears next what all know already."""
+
+    def changed(self) -> None:
+        """Something is new for everybody."""
+        self._has_changed = True
+
+    def tell(self, name: GatewayName) -> None:
+        """One gateway may not know."""
+        self._to_tell[name] = None
+
+    def review(self) -> None:
+        """Called about each second."""
+        live = self._peers.live()
+        if live:
+            # What was lost on its way would never be said again, and two might hold an address for good.
+            self._turn = (self._turn + 1) % len(live)
+            self.tell(live[self._turn])
+        # mark: standby-list-changed
+        if self._takers.has_changed(known.address for known in self._known.held()):
+            self.changed()
+
+    def place_copies(self) -> None:
+        """The clients of an address have their copies where it would go, and all in the same order;
+        or where it has gone from here."""
+        places: dict[IpAddress, tuple[Holder, ...]] = {}
+        for known in self._known:
+            if known.state is State.HELD:
+                names = self._takers.order(known.address)
+            elif known.epoch != NO_EPOCH and (name := known.holder or known.passed_to) is not None:
+                names = (name,)
+            else:
+                continue
+            places[known.address] = tuple(holder for holder in map(self._peers.holder, names) if holder)
+        self._copies.place_together(places)
+
+    def next_deadline_ns(self) -> int | None:
+        return min(self._postponed_ns.values(), default=None)
+
+    def send(self, *, now_ns: int) -> None:
+        """To whom it concerns."""
+        if self._has_changed:
+            self._has_changed = False
+            self._to_tell.update(dict.fromkeys(self._peers.live()))
+            self.place_copies()
+        if not self._to_tell:
+            return
+        waiting, self._postponed_ns = self._postponed_ns, {}
+        for name in self._rivals_awaiting_answers():
+            until_ns = waiting.get(name, now_ns + _ANSWER_NS)
+            if name in self._to_tell and now_ns < until_ns:
+                # mark: address-failback-postponed
+                self._postponed_ns[name] = until_ns
+        names = [name for name in self._to_tell if name not in self._postponed_ns]
+        self._to_tell = dict.fromkeys(self._postponed_ns)
+        if not names:
+            return
+        message = self._all_that_is_ours(now_ns)
+        for name in names:
+            if name != self._me.gateway and self._peers.level(name) >= TellAddresses.NEW_AT:
+                self._outbox.send(name, message)
+
+    def _rivals_awaiting_answers(self) -> Iterator[GatewayName]:
+        """Yields the other holders of addresses at which our first redirect may be in flight.
+
+        A former holder that returns keeps an address if we report it as unused. A client that confirms our
+        redirect just after that report would move here and straight back, so the report waits for the answer.
+        No further redirect is sent meanwhile: paths are closed while two live gateways hold an address.
+        """
+        for known in self._known.held():
+            is_redirecting = self._paths and self._paths.was_open(known.address, within_ns=_ANSWER_NS)
+            if is_redirecting and not self._clients.has_any(known.address):
+                yield from known.claims
+
+    def _all_that_is_ours(self, now_ns: int) -> TellAddresses:
+        return TellAddresses(
+            held=tuple(
+                AddressClaim(
+                    address=known.address,
+                    epoch=known.epoch,
+                    reason=known.reason,
+                    held_s=(now_ns - known.since_ns) // _S,
+                    takers=self._takers.tell(known.address),
+                    pinned=known.is_pinned,
+                    used=_may_have_clients(known, now_ns) or self._clients.has_any(known.address),
+                )
+                for known in self._known.held()
+            ),
+            homes=self._settings.own,
+            takes=tuple(
+                AddressNetwork(address=network.network_address, prefix_bits=network.prefixlen)
+                for network in self._settings.takes
+            ),
+        )
+
+
+def _may_have_clients(known: ServiceAddress, now_ns: int) -> bool:
+    """True while those that an earlier boot served there are yet to be found."""
+    return known.reason is Reason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS

@@ -1,0 +1,42 @@
+"""What every part of `addresses` works with. `ServiceAddresses` makes the parts."""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.addresses.known import KnownAddresses
+from gossipsa.core.addresses.served_clients import ServedClients
+from gossipsa.core.addresses.takers import Takers
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.identifiers import Holder
+
+
+class Shared(msgspec.Struct, frozen=True, kw_only=True):
+    """What there is once a gateway."""
+
+    me: Holder
+    settings: GatewaySettings
+    known: KnownAddresses
+    peers: Peers
+    """The other gateways."""
+    takers: Takers
+    """What they say that they can hold."""
+    clients: ServedClients
+    outbox: Outbox
+    """Takes what is to be done, said and reported."""
+
+
+class Part:
+    """Has the shared things at hand."""
+
+    def __init__(self, shared: Shared) -> None:
+        self._me = shared.me
+        self._settings = shared.settings.addresses
+        self._takeover = shared.settings.takeover
+        self._known = shared.known
+        self._peers = shared.peers
+        self._takers = shared.takers
+        self._clients = shared.clients
+        self._outbox = shared.outbox

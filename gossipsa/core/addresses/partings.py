@@ -1,0 +1,91 @@
+"""Addresses that have gone to another gateway while we still own clients of theirs."""
+
+from __future__ import annotations
+
+from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords, in_parts
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.identifiers import ClientId, GatewayName, IpAddress
+
+_MS = 1_000_000
+_COPYING_NS = 1_000 * _MS
+"""Whoever has no copies by then gets none."""
+_LOOK_NS = 20 * _MS
+_REMIND_NS = 5_000 * _MS
+_REMINDED_AT_ONCE = 2_048
+"""Of very many, most are only waiting for their turn at the holder."""
+
+
+class _Released:
+    """What one replica may not have heard of."""
+
+    __slots__ = ("due_ns", "end_ns", "versions")
+
+    def __init__(self) -> None:
+        self.versions: dict[ClientId, RecordVersion] = {}
+        self.due_ns = self.end_ns = 0
+
+
+class Partings(Part):
+    """The clients are let go when the holder has their copies: after a partition it has none of those that
+    connected meanwhile, and nobody else can call them.
+
+    Their replicas are reminded until somebody has them. Audits would not do that: they are for replicas of
+    clients that we own, and we may have none left.
+    """
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._ends_ns: dict[IpAddress, int] = {}
+        self._look_ns = 0
+        self._released: dict[GatewayName, _Released] = {}
+
+    def begin(self, address: IpAddress, *, now_ns: int) -> None:
+        self._ends_ns.setdefault(address, now_ns + _COPYING_NS)
+        self._look_ns = 0
+
+    def next_deadline_ns(self) -> int | None:
+        return self._look_ns if self._ends_ns else None
+
+    def take_due(self, *, now_ns: int) -> tuple[IpAddress, ...]:
+        """Those whose clients may go now."""
+        if not self._ends_ns or now_ns < self._look_ns:
+            return ()
+        self._look_ns = now_ns + _LOOK_NS
+        due = tuple(
+            each for each, end_ns in self._ends_ns.items() if now_ns >= end_ns or self._is_copied(each)
+        )
+        for address in due:
+            del self._ends_ns[address]
+        return due
+
+    def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
+        """A client of such an address is about to be released."""
+        version = RecordVersion.of(owned.record)
+        for holder in owned.copies:
+            if holder.gateway not in self._released:
+                self._released[holder.gateway] = _Released()
+            released = self._released[holder.gateway]
+            released.versions[version.client] = version
+            released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
+
+    def review(self, *, now_ns: int) -> None:
+        """Called about each second."""
+        for name, released in tuple(self._released.items()):
+            if now_ns < released.due_ns:
+                continue
+            released.due_ns = now_ns + _REMIND_NS
+            versions = [each for each in released.versions.values() if self._clients.is_released(each.client)]
+            released.versions = {version.client: version for version in versions}
+            if not versions or now_ns >= released.end_ns:
+                del self._released[name]
+            elif self._peers.is_live(name):
+                for part in in_parts(versions[:_REMINDED_AT_ONCE]):
+                    self._outbox.send(name, ReleaseRecords(versions=part))
+                for version in versions[:_REMINDED_AT_ONCE]:
+                    # The others are next.
+                    released.versions[version.client] = released.versions.pop(version.client)
+
+    def _is_copied(self, address: IpAddress) -> bool:
+        holder = self._known.meet(address).holder
+        return holder is None or not self._peers.is_live(holder) or self._clients.has_copies(address, holder)

@@ -1,0 +1,254 @@
+"""How an address whose holder may be dead gets another one.
+
+The IKE daemon there is asked for a sign of life, and the other takers whether they hear one. The second
+question does not wait for the end of the first: the way to the clients is tried in the time that this saves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from gossipsa.core.addresses.address import ServiceAddress
+from gossipsa.core.addresses.news import AddressNews
+from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.states import OURS, Event, State
+from gossipsa.core.addresses.turns import Turns
+from gossipsa.core.failover.dead_gateways import IkeLiveness, IkeVerdict
+from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, Reason
+from gossipsa.core.model.effects import TakeAddress
+from gossipsa.core.timers import Timers, earliest
+from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+
+_WITNESSES = 2
+_QUESTIONS_A_VETO = 3
+"""An IKE daemon that answers is asked so often while one answer holds."""
+
+
+class Succession(Part):
+    """All addresses that are watched, or asked for.
+
+    Args:
+        timers: of those that are asked for.
+        can_take: True if we could take an address now.
+        fire: moves an address on in the table; takes the time in nanoseconds.
+    """
+
+    def __init__(
+        self,
+        shared: Shared,
+        *,
+        news: AddressNews,
+        turns: Turns,
+        timers: Timers[IpAddress],
+        can_take: Callable[[ServiceAddress], bool],
+        fire: Callable[[ServiceAddress, Event, int], None],
+    ) -> None:
+        super().__init__(shared)
+        self._news = news
+        self._turns = turns
+        self._timers = timers
+        self._can_take = can_take
+        self._fire = fire
+        self._watched: dict[IpAddress, None] = {}
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return earliest(*[self._deadline_ns(self._known[address], now_ns) for address in self._watched])
+
+    def tick(self, *, now_ns: int) -> None:
+        """Asks whoever is due."""
+        for address in tuple(self._watched):
+            self._watch(self._known[address], now_ns)
+
+    def entered(self, known: ServiceAddress) -> None:
+        """An address is in another state."""
+        if known.state in (State.WATCHED, State.ASKED):
+            self._watched[known.address] = None
+        else:
+            self._watched.pop(known.address, None)
+
+    def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
+        """An IKE daemon gave a sign of life, at one of the addresses where we asked."""
+        for known in [self._known[each] for each in self._watched]:
+            if known.doubted == name and known.liveness is not None:
+                known.liveness.hear_answer(address, now_ns=now_ns)
+                # mark: address-already-answers
+                if known.state is State.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
+                    # Perhaps a taker that we do not hear was quicker.
+                    self._outbox.report(
+                        "address-vetoed",
+                        gateway=name,
+                        detail=f"{address}: the address still answers liveness probes",
+                    )
+                    self._fire(known, Event.VETOED, now_ns)
+
+    def doubt(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
+        if known.state is State.ELSEWHERE:
+            known.doubted = name
+            known.is_dead = False
+            known.liveness = self.liveness_of(known, name)
+            self._fire(known, Event.DOUBTED, now_ns)
+
+    def liveness_of(self, known: ServiceAddress, name: GatewayName) -> IkeLiveness:
+        # Whoever wants an address that nobody holds lives at its own one.
+        addresses = self._peers.ike_addresses(name) if name in known.claims else ()
+        return IkeLiveness(name, tuple(dict.fromkeys((known.address, *addresses))), settings=self._takeover)
+
+    def forget(self, known: ServiceAddress) -> None:
+        known.doubted = known.liveness = known.rival = known.passed_to = None
+        known.is_dead = False
+        known.asked.clear()
+        known.questions.clear()
+
+    def _watch(self, known: ServiceAddress, now_ns: int) -> None:
+        """Asks, answers those who ask us, and goes on if nobody is there."""
+        assert known.liveness is not None
+        for probe in known.liveness.tick(now_ns=now_ns):
+            self._outbox.do(probe)
+        verdict = self._verdict(known, now_ns)
+        if known.state is State.ASKED:
+            if verdict is IkeVerdict.SILENT and not known.is_silent:
+                self._await_witnesses(known, now_ns)
+            return
+        if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._turns.wait_ns(known)):
+            # Turns count from the end of a veto, which those before us may notice a question later.
+            known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _QUESTIONS_A_VETO
+        # Where no gateway has died nobody waits, and nothing is gained by asking early.
+        is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
+        is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
+        if is_due and all(self._turns.is_before(known, asker) for asker in known.questions):
+            self._outbid_askers(known)
+            self._fire(known, Event.SILENT, now_ns)
+        elif known.questions and verdict is not IkeVerdict.UNDECIDED:
+            self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
+
+    def _verdict(self, known: ServiceAddress, now_ns: int) -> IkeVerdict:
+        assert known.liveness is not None
+        assert known.doubted is not None
+        return known.liveness.verdict(round_trip_ns=self._round_trip_ns(known.doubted), now_ns=now_ns)
+
+    def _outbid_askers(self, known: ServiceAddress) -> None:
+        """They come after us, and were quicker. The order holds: the first one is at the clients already."""
+        questions, known.questions = known.questions, {}
+        known.promised = max((known.promised, *questions.values()))
+        for name, epoch in questions.items():
+            self._reply(name, known, epoch, AddressVerdict.OUTBID)
+
+    def _is_due(self, known: ServiceAddress, now_ns: int) -> bool:
+        return known.is_dead and now_ns >= known.turn_ns and self._can_take(known)
+
+    def _deadline_ns(self, known: ServiceAddress, now_ns: int) -> int | None:
+        if known.liveness is None or known.doubted is None:
+            return None
+        due_ns = known.liveness.next_deadline_ns(
+            round_trip_ns=self._round_trip_ns(known.doubted), now_ns=now_ns
+        )
+        is_waiting = known.is_dead and known.turn_ns > now_ns
+        return min(due_ns, known.turn_ns) if is_waiting else due_ns
+
+    def _round_trip_ns(self, name: GatewayName) -> int:
+        if name != self._me.gateway:
+            return self._peers.round_trip_ns(name)
+        # Whoever holds our address may be as far as anybody.
+        return max((self._peers.round_trip_ns(each) for each in self._peers.live()), default=0)
+
+    def ask(self, known: ServiceAddress, now_ns: int) -> None:
+        assert known.doubted is not None
+        known.epoch = Epoch.above(known.highest.counter, self._me.boot)
+        is_home = known.doubted == self._me.gateway and known.address in self._settings.own
+        known.reason = Reason.HOME if is_home else Reason.TAKEN
+        known.asked = dict.fromkeys(self.other_takers(known)[:_WITNESSES])
+        known.is_silent = False
+        question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
+        for name in known.asked:
+            self._outbox.send(name, question)
+        if self._verdict(known, now_ns) is IkeVerdict.SILENT:
+            self._await_witnesses(known, now_ns)
+
+    def _await_witnesses(self, known: ServiceAddress, now_ns: int) -> None:
+        """Nobody has answered us, and nothing else is in the way."""
+        known.is_silent = True
+        if not known.asked:
+            self._fire(known, Event.GRANTED, now_ns)
+            return
+        longest_ns = max(map(self._peers.round_trip_ns, known.asked))
+        self._timers.set(known.address, now_ns + 2 * longest_ns + self._takeover.claim_wait_ns)
+
+    def hear_question(self, sender: Holder, question: AskForAddress, now_ns: int) -> None:
+        known = self._known.meet(question.address)
+        # A witness may have told us of this very epoch before its question came.
+        is_higher = question.epoch >= known.highest
+        is_ours = known.state in OURS or known.state is State.LEAVING
+        if is_ours or not is_higher or question.epoch.boot != sender.boot:
+            self._reply(sender.gateway, known, question.epoch, AddressVerdict.OUTBID)
+            if is_ours:
+                self._news.tell(sender.gateway)
+        elif question.holder not in (sender.gateway, self._me.gateway) and self._peers.is_alive(
+            question.holder
+        ):
+            self._reply(sender.gateway, known, question.epoch, AddressVerdict.HOLDER_ANSWERS)
+        else:
+            self.doubt(known, question.holder, now_ns)
+            known.questions[sender.gateway] = question.epoch
+            if known.state is State.ASKED and not known.is_silent:
+                # We have yet to find out, and answer then.
+                self._fire(known, Event.VETOED, now_ns)
+            elif known.state is not State.WATCHED:
+                # We asked ourselves, and heard nobody.
+                self._answer(known, is_silent=True, now_ns=now_ns)
+
+    def _answer(self, known: ServiceAddress, *, is_silent: bool, now_ns: int) -> None:
+        """Of several askers the one with the highest epoch gets it."""
+        questions, known.questions = known.questions, {}
+        best = max(questions, key=questions.__getitem__)
+        for name, epoch in questions.items():
+            if not is_silent:
+                self._reply(name, known, epoch, AddressVerdict.HOLDER_ANSWERS)
+            elif name != best:
+                known.promised = max(known.promised, questions[best])
+                self._reply(name, known, epoch, AddressVerdict.OUTBID)
+            else:
+                known.promised = max(known.promised, epoch)
+                known.rival = name
+                self._reply(name, known, epoch, AddressVerdict.GRANTED)
+        if is_silent:
+            self._fire(known, Event.OUTBID, now_ns)
+
+    def _reply(self, to: GatewayName, known: ServiceAddress, epoch: Epoch, verdict: AddressVerdict) -> None:
+        answer = AnswerForAddress(address=known.address, epoch=epoch, verdict=verdict, known=known.highest)
+        self._outbox.send(to, answer)
+
+    def hear_answer(self, sender: Holder, answer: AnswerForAddress, now_ns: int) -> None:
+        known = self._known.get(answer.address)
+        if known is None or known.epoch != answer.epoch:
+            return
+        known.promised = max(known.promised, answer.known)
+        if known.state is State.HELD and answer.known > known.epoch and not known.claims:
+            # It remembers an earlier boot of ours. If anybody else holds the address, he says so himself.
+            known.epoch = Epoch.above(answer.known.counter, self._me.boot)
+            self._news.changed()
+            self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
+        elif known.state is not State.ASKED or sender.gateway not in known.asked:
+            return
+        elif answer.verdict is AddressVerdict.GRANTED:
+            self.stop_waiting_for(known, sender.gateway, now_ns)
+        elif answer.verdict is AddressVerdict.HOLDER_ANSWERS:
+            self._outbox.report(
+                "address-vetoed",
+                gateway=known.doubted,
+                detail=f"{known.address}: {sender.gateway} still reaches the gateway that holds it",
+            )
+            self._fire(known, Event.VETOED, now_ns)
+        else:
+            known.rival = sender.gateway
+            self._fire(known, Event.OUTBID, now_ns)
+
+    def stop_waiting_for(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
+        if known.state is State.ASKED and name in known.asked:
+            del known.asked[name]
+            if not known.asked and known.is_silent:
+                self._fire(known, Event.GRANTED, now_ns)
+
+    def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
+        """Those that live, but for us and whoever is doubted."""
+        others = self._takers.able(known.address)
+        return [name for name in others if name != known.doubted and self._peers.is_live(name)]

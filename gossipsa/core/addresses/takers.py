@@ -1,0 +1,79 @@
+"""Who can take a service address over, and in which order.
+
+The holder says it, and all others go by that. The nearest go first; among those that are equally near each
+address draws its own order, so that those of a dead gateway go to different ones. Where an address belongs,
+it goes before anything else.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from ipaddress import ip_network
+
+from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.replication.distance import Distances
+from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
+
+
+class Takers:
+    """What other gateways say that they can hold."""
+
+    def __init__(self, *, peers: Peers, settings: ReplicationSettings) -> None:
+        self._peers = peers
+        self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
+        self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
+        self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
+        self._told: dict[IpAddress, tuple[GatewayName, ...]] = {}
+        """The orders as others know them."""
+
+    def hear(self, name: GatewayName, message: TellAddresses) -> None:
+        self._homes[name] = frozenset(message.homes)
+        self._takes[name] = tuple(found for each in message.takes if (found := _network(each)) is not None)
+
+    def homes(self) -> dict[IpAddress, GatewayName]:
+        """All addresses that belong somewhere."""
+        return {address: name for name, homes in self._homes.items() for address in homes}
+
+    def able(self, address: IpAddress) -> list[GatewayName]:
+        """All that said that they can hold it, dead or alive."""
+        return [
+            name
+            for name, takes in self._takes.items()
+            if address in self._homes[name] or any(address in network for network in takes)
+        ]
+
+    def order(self, address: IpAddress) -> tuple[GatewayName, ...]:
+        """Those that take clients now, the first taker first."""
+        able = [name for name in self.able(address) if self._peers.takes_clients(name)]
+        able.sort(
+            key=lambda name: (
+                address not in self._homes[name],
+                self._distances.distance_ns(name, self._peers.round_trip_ns(name)),
+                _draw(address, name),
+            )
+        )
+        return tuple(able[:TAKERS_MAX])
+
+    def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:
+        """The order, for others."""
+        self._told[address] = self.order(address)
+        return self._told[address]
+
+    def has_changed(self, addresses: Iterable[IpAddress]) -> bool:
+        """True if the order of one of them is not what others were told."""
+        return any(self._told.get(address) != self.order(address) for address in addresses)
+
+
+def _network(sent: AddressNetwork) -> IpNetwork | None:
+    try:
+        return ip_network((sent.address, sent.prefix_bits), strict=False)
+    except ValueError:
+        return None
+
+
+def _draw(address: IpAddress, name: GatewayName) -> bytes:
+    person = b"gossipsa taker"
+    return hashlib.blake2b(name.encode(), key=address.packed, digest_size=8, person=person).digest()

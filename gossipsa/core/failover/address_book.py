@@ -1,0 +1,216 @@
+"""Tracks the virtual IPs of clients that failed over, so that their home gateway does not lease them again.
+
+An IKE daemon forgets its in-memory leases when it restarts. So each gateway sends a client's home the
+addresses of the clients that it serves or is trying to take over (`AddressBook`). The home reserves them in
+its IKE daemon (`KeptAddresses`), and reports a clash if one is leased all the same.
+
+The whole list is sent whenever it changes or the home returns, so nothing needs an acknowledgement. Additions
+to a long list are sent at once, and the whole list less often the longer it is.
+"""
+
+from __future__ import annotations
+
+from itertools import chain, islice
+
+import msgspec
+
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.states import State
+from gossipsa.core.model.failover_messages import HeldAddress, HoldAddresses
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import in_parts
+from gossipsa.core.replication.peer_index import hash_of_identities
+from gossipsa.identifiers import ClientId, GatewayName, IpAddress
+
+ADDRESSES_A_MESSAGE_MAX = 1024
+ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
+_TOLD_AGAIN_NS = 4_000_000
+"""For each address of a long list, until the whole is told again: 40 s for ten thousand."""
+_AWAITED = b""
+"""In place of the digest of a client that has not confirmed its takeover. Such an address is reserved, but
+leasing it is no clash: the client may be gone for good."""
+_AWAITED_A_TURN = 2048
+"""How many records are unpacked each second to find the homes of such clients."""
+_CLASHES_MAX = 64
+
+
+class _Home(msgspec.Struct):
+    """What our clients have of one gateway's addresses."""
+
+    held: dict[ClientId, tuple[HeldAddress, ...]] = {}
+    added: list[HeldAddress] = []
+    """Since it was last told anything."""
+    told: tuple[HeldAddress, ...] = ()
+    """The whole list, as it was told last."""
+    told_ns: int = 0
+    is_current: bool = True
+    """False if that may be another one than `held` makes."""
+
+
+class AddressBook(Part):
+    """What others hold of our pools' addresses, and what we hold of theirs."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._homes: dict[GatewayName, _Home] = {}
+        self._held: dict[GatewayName, dict[IpAddress, bytes]] = {}
+        self._awaited: dict[ClientId, GatewayName] = {}
+        """The homes of clients that we are trying to take over."""
+        self._silent_ns: dict[GatewayName, int] = {}
+        """Since when those are dead of whom there is a list."""
+        self._addresses: frozenset[IpAddress] | None = frozenset()
+        self._reported: dict[tuple[ClientId, IpAddress], None] = {}
+        """Clashes of clients that are ours: lists come again and again."""
+
+    @property
+    def held(self) -> frozenset[IpAddress]:
+        """Addresses of our pools that clients of other gateways have; one object while nothing changes."""
+        if self._addresses is None:
+            self._addresses = frozenset[IpAddress]().union(*self._held.values())
+        return self._addresses
+
+    def clashes(self) -> tuple[str, ...]:
+        """The virtual IPs that a client of ours shares with another client now; at most 64."""
+        found: dict[str, None] = {}
+        for client, address in self._reported:
+            owned = self._replicator.get(client)
+            if owned is not None and self._holder_of(address, _peer_of(owned.record), client) is not None:
+                found[str(address)] = None
+                if len(found) == _CLASHES_MAX:
+                    break
+        return tuple(found)
+
+    def gateway_restarted(self, name: GatewayName) -> None:
+        """A new boot tells of those that it has, if any."""
+        self._forget(name)
+        self.gateway_alive(name)
+
+    def gateway_alive(self, name: GatewayName) -> None:
+        """It may have missed, or forgotten, what it was told."""
+        home = self._homes.get(name)
+        if home is not None:
+            home.told, home.is_current = (), False
+
+    def tell(self, *, now_ns: int) -> None:
+        """Tells homes that live what changed. Called about each second."""
+        for name in tuple(self._held):
+            if self._peers.is_live(name):
+                self._silent_ns.pop(name, None)
+            elif now_ns - self._silent_ns.setdefault(name, now_ns) >= self._settings.hold_ns:
+                # Whoever was to take its clients over has done so, or given up.
+                self._forget(name)
+        self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
+        self.finish()
+        self._note_awaited()
+        for name, home in self._homes.items():
+            if not home.is_current and self._peers.is_alive(name):
+                self._tell_home(name, home, now_ns)
+            home.added.clear()
+
+    def finish(self) -> None:
+        """Ends a run of the core: a thousand clients may come in a second."""
+        for client, is_here in self._replicator.take_away_news():
+            self._note(client, is_here=is_here)
+
+    def _note(self, client: ClientId, *, is_here: bool) -> None:
+        """A client of another gateway's pools came, changed or went."""
+        self._awaited.pop(client, None)
+        if not is_here:
+            for home in self._homes.values():
+                if home.held.pop(client, None):
+                    home.is_current = False
+        elif (owned := self._replicator.get(client)) is not None:
+            record = owned.record
+            home = self._homes.get(record.home) or self._homes.setdefault(record.home, _Home())
+            held = tuple([HeldAddress(address, _peer_of(record)) for address in record.virtual_addresses])
+            if home.held.get(client) != held:
+                home.held[client] = held
+                home.added += held
+                home.is_current = False
+
+    def _note_awaited(self) -> None:
+        """Add the clients whose takeover may outlast their home's restart, and drop those given up."""
+        for client in [each for each in self._awaited if self._cases.being_taken(each) is None]:
+            home = self._homes.get(self._awaited.pop(client))
+            if home is not None and client in home.held and client not in self._replicator:
+                del home.held[client]
+                home.is_current = False
+        new = (
+            kept
+            for case in self._cases.takeovers()
+            if case.client not in self._awaited and not case.attempt.consented
+            if case.state is State.HELD or self._peers.is_alive(case.attempt.owner)
+            if (kept := self._store.peek(case.client)) is not None and kept.virtual_addresses
+        )
+        for kept in islice(new, _AWAITED_A_TURN):
+            record = kept.unpack()
+            self._awaited[record.client] = record.home
+            if record.home not in ("", self._me.gateway):
+                home = self._homes.setdefault(record.home, _Home())
+                held = tuple(HeldAddress(address, _AWAITED) for address in record.virtual_addresses)
+                home.held[record.client] = held
+                home.added += held
+                home.is_current = False
+
+    def _tell_home(self, name: GatewayName, home: _Home, now_ns: int) -> None:
+        is_long = len(home.told) > ADDRESSES_A_MESSAGE_MAX
+        if is_long and now_ns < home.told_ns + len(home.told) * _TOLD_AGAIN_NS:
+            for part in in_parts(home.added, ADDRESSES_A_MESSAGE_MAX):
+                self._outbox.send(name, HoldAddresses(held=part, first=False))
+            return
+        home.is_current = True
+        wanted = tuple(islice(chain.from_iterable(home.held.values()), ADDRESSES_OF_A_GATEWAY_MAX))
+        if is_long or wanted != home.told:
+            home.told, home.told_ns = wanted, now_ns
+            for number, part in enumerate(in_parts(wanted, ADDRESSES_A_MESSAGE_MAX) if wanted else ((),)):
+                self._outbox.send(name, HoldAddresses(held=part, first=not number))
+
+    def hear(self, sender: GatewayName, message: HoldAddresses) -> None:
+        """A gateway tells what it holds of our addresses."""
+        held = {} if message.first else self._held.get(sender, {})
+        for entry in message.held:
+            held[entry.address] = entry.peer or held.get(entry.address, _AWAITED)
+        while len(held) > ADDRESSES_OF_A_GATEWAY_MAX:
+            held.popitem()
+        self._forget(sender)
+        if held:
+            self._held[sender] = held
+        for entry in message.held:
+            for client in self._replicator.index.with_any_address((entry.address,)):
+                owned = self._replicator.get(client)
+                if owned is not None and entry.peer not in (_AWAITED, _peer_of(owned.record)):
+                    self._report(client, entry.address, sender)
+
+    def check(self, record: ClientRecord) -> None:
+        """Reports it if another client has an address that our IKE daemon has just given to this one."""
+        peer = _peer_of(record)
+        for address in record.virtual_addresses:
+            holder = self._holder_of(address, peer, record.client)
+            if holder is not None:
+                self._report(record.client, address, holder)
+
+    def _forget(self, name: GatewayName) -> None:
+        """What a gateway told holds no more."""
+        self._held.pop(name, None)
+        self._silent_ns.pop(name, None)
+        self._addresses = None
+
+    def _report(self, client: ClientId, address: IpAddress, holder: GatewayName) -> None:
+        if (client, address) not in self._reported:
+            self._reported[client, address] = None
+            self._outbox.report("address-clash", client=client, gateway=holder, detail=str(address))
+
+    def _holder_of(self, address: IpAddress, peer: bytes, client: ClientId) -> GatewayName | None:
+        for name, held in self._held.items():
+            if held.get(address, peer) not in (peer, _AWAITED):
+                return name
+        for other in self._store.of_address(address):
+            if other.client != client and _peer_of(other) != peer:
+                return other.owner
+        return None
+
+
+def _peer_of(record: ClientRecord) -> bytes:
+    """Tells clients apart by their identities, which are nobody else's business."""
+    ike_sa = record.state.ike_sa
+    return hash_of_identities(ike_sa.remote_identity, ike_sa.remote_eap_identity).digest()

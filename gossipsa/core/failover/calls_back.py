@@ -1,0 +1,313 @@
+"""A client of ours may have obeyed a gateway that does not serve it: it is told to stay where we are.
+
+A target that gives up, or falls silent, may have moved the client though it heard no answer. So the owner
+calls it back, goes above the target's epoch when the client answers, and above its numbers, which the
+client's replay window may have reached. Before it says so, our own IKE daemon is put above the message IDs of
+what is sent (`message_ids`). A target that holds the client after all, cut off from us, meets the rules of
+conflict (core/failover/conflict.py) like any other.
+
+The same is true of a taker that took us for dead. It says at once when it has called a client whose owner
+turns out to be alive, and again how that ended: until then it may take the client, and nothing needs to be
+done. If it leaves the client to us, or dies before it says anything, the client is called back. But there may
+be many such clients, and who is heard need not be told.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+import msgspec
+
+from gossipsa.core.failover.case import Call, Case, Handover, Rival
+from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
+from gossipsa.core.failover.numbers import RaisedCeilings
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+
+_UNTAKEN_MAX = 8
+"""A client that has yet to take more requests is called by no further ones."""
+_ACTIVATION_NS = 50_000_000
+"""Until we look again whether a client that has just answered us is served."""
+
+
+class CallsBack(Part):
+    """Who is called back and when, and how every move ends by which the client stays."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        *,
+        conflicts: Conflicts,
+        used_message_ids: UsedMessageIds,
+        ceilings: RaisedCeilings,
+    ) -> None:
+        super().__init__(shared)
+        self._conflicts = conflicts
+        self._used_message_ids = used_message_ids
+        self._ceilings = ceilings
+        self._due: dict[ClientId, Case] = {}
+        """Those whose time has come, and that wait for room."""
+        self._deadlines.on(Due.CALL_BACK, lambda case, _: self._hurry(case))
+        self._cases.attach(self, "reclaims")
+
+    @property
+    def has_room(self) -> bool:
+        """True if one more client may be moved, or called back."""
+        return self._cases.moving - self._cases.counts[State.CHOSEN] < self._settings.moves_at_once_max
+
+    # Who is called back
+
+    def hear_of_call(self, case: Case, sender: Holder, answer: OfferAnswer, *, now_ns: int) -> None:
+        """Word of a gateway that takes over, or took over, a client which we did not offer."""
+        if answer.outcome is OfferOutcome.CALLED:
+            case.note_open_call(Call(sender, answer.next_message_id))
+        elif answer.outcome is OfferOutcome.GAVE_UP:
+            self.left_to_us(
+                case.client,
+                sender,
+                next_message_id=answer.next_message_id,
+                # mark: ignored-client-may-be-reclaimed
+                was_told=answer.remote is None,
+                now_ns=now_ns,
+            )
+
+    def left_to_us(
+        self, client: ClientId, by: Holder, *, next_message_id: int = 0, was_told: bool = True, now_ns: int
+    ) -> None:
+        """A client may have obeyed a gateway that does not serve it: see `Call`."""
+        case = self._cases.open(client)
+        self._end_call(case, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
+        self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
+        # mark: reclaim-before-rekey
+        if case.is_ours and self._is_heard_anyway(case):
+            self._hurry(case)
+
+    def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
+        """It failed, left, or began anew: it will never say how its calls ended."""
+        for case in self._cases:
+            call = case.open_call
+            # mark: redirecting-gateway-lost
+            if call is not None and call.taker.gateway == name:
+                self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
+
+    def gateway_restarted(self, gateway: Holder, *, now_ns: int) -> None:
+        """Its earlier boot may have called back clients that were taken from it, and died before anybody
+        heard of that. Those are called that leave our IKE daemon without an answer."""
+        self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
+
+    def _call_if_asked(self, former: Holder, client: ClientId, now_ns: int) -> None:
+        case = self._cases.ours(client)
+        # mark: former-owner-may-have-reclaimed
+        if case is not None and case.is_asked and former.gateway in case.record.former_owners:
+            self.left_to_us(client, former, now_ns=now_ns)
+
+    def ask(self, case: Case, rival: Rival, *, now_ns: int) -> None:
+        """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
+        handover = case.in_move
+        if handover is None:
+            asking = Handover(rival.holder, rival=rival, is_called=False)
+            self._cases.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
+        else:
+            # It is asked already, or will be if the target does not take it.
+            handover.meet(rival)
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return now_ns if self._due and self.has_room else None
+
+    def tick(self, *, now_ns: int) -> None:
+        """Calls back whoever is not heard: it may have gone to the taker that called it."""
+        while self._due and self.has_room:
+            case = self._due.pop(next(iter(self._due)))
+            if case.state is State.ACTIVATING:
+                self._deadlines.set(Due.CALL_BACK, case, now_ns + _ACTIVATION_NS)
+                continue
+            call = case.take_ended_call()
+            self._cases.note_changed(case)
+            if call is None or not case.is_ours or self._is_here(case, call):
+                continue
+            # mark: reclaim-waits-for-conflict
+            if case.state is not State.OURS or case.is_contested:
+                # Its word decides between us and a rival that has it, and may hear it.
+                self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
+                continue
+            # mark: redirect-by-other-gateway-noted
+            handover = Handover(call.taker, next_message_id=call.next_message_id)
+            self._cases.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
+
+    def _end_call(self, case: Case, call: Call) -> None:
+        """The taker left the client to us. Of each taker the first word counts."""
+        known = case.ended_call
+        case.note_open_call(None)
+        if known is None or (call.was_told and not known.was_told):
+            case.note_ended_call(call)
+            self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
+        elif call.was_told and call.taker != known.taker:
+            # That the client was heard since the first call says nothing of this one.
+            # mark: second-redirect-raises-message-id
+            next_message_id = max(call.next_message_id, known.next_message_id)
+            case.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
+        # mark: redirect-confirmed-later
+        elif known.was_told and not call.was_told:
+            # It was told to come, and is heard elsewhere: there is nothing to wait for.
+            self._hurry(case)
+
+    def _hurry(self, case: Case) -> None:
+        self._deadlines.cancel(Due.CALL_BACK, case)
+        self._due[case.client] = case
+
+    def _is_here(self, case: Case, call: Call) -> bool:
+        """True if we have called the client since, and it is here or out of reach; or have heard it."""
+        if case.whereabouts.called_ns > call.ended_ns:
+            return True
+        since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
+        return case.whereabouts.is_heard_since(since_ns) and not self._is_heard_anyway(case)
+
+    def _is_heard_anyway(self, case: Case) -> bool:
+        """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
+        return self._told_addresses.is_service_address(case.ike_sa.local.address)
+
+    # The call
+
+    def _recall(self, case: Case, now_ns: int) -> None:
+        handover, state = case.handover, case.record.state
+        if handover.is_called:
+            self._outbox.report(
+                "handover-failed",
+                client=case.client,
+                gateway=handover.target.gateway,
+                detail=case.cause.value,
+            )
+        # mark: reclaim-after-ike-rekey
+        if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
+            # The client has rekeyed since: nothing was left out on this IKE_SA.
+            handover.drop_reservation()
+        # mark: old-ike-sa-message-id-ignored
+        if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
+            # The other gateway may speak of the IKE_SA before this one.
+            handover.note_next_message_id(0)
+        message_ids = _expected_by(case, now_ns)
+        end = max(message_ids) + 2
+        earlier = handover.reserved or self._used_message_ids.resume(case)
+        if earlier is not None:
+            # Above those our IKE daemon has gone on, the client perhaps has not.
+            left = [each for each in earlier.message_ids_left() if each >= handover.next_message_id]
+            if len(left) >= _UNTAKEN_MAX:
+                message_ids, end = left, earlier.end_message_id
+            else:
+                # What our IKE daemon has asked above those, the client cannot have taken.
+                # mark: reclaim-covers-outstanding-requests
+                asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
+                message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
+        handover.reclaim_with(
+            self._used_message_ids.stay_here(case, message_ids, earlier, was_called=handover.is_called)
+        )
+        if handover.redirect is None:
+            self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            return
+        # At once above all that may be tried: what our IKE daemon asks meanwhile must not be among it.
+        handover.redirect.lead_to(end)
+        self._send_redirect(case, now_ns)
+
+    def _send_redirect(self, case: Case, now_ns: int) -> None:
+        handover = case.handover
+        assert handover.redirect is not None
+        # mark: reclaim-follows-client
+        handover.redirect.remote = case.remote
+        sending = handover.redirect.next_sending()
+        if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
+            self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            return
+        requests, wait_ns = sending
+        handover.queue_sending(requests)
+        # Otherwise `activated` follows in any case.
+        if not self._used_message_ids.skip(case, handover.redirect):
+            self._send_unsent(case, until_ns=now_ns + wait_ns)
+
+    def _asked_max(self, handover: Handover) -> int:
+        """How often a client is asked that may be a rival's: one of two gateways gives up first."""
+        return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
+
+    def _send_unsent(self, case: Case, *, until_ns: int) -> None:
+        handover = case.handover
+        assert handover.redirect is not None
+        for effect in handover.redirect.as_effects(handover.take_unsent()):
+            self._outbox.do(effect)
+        self._cases.wait(case, until_ns=until_ns)
+
+    def activated(self, client: ClientId, *, now_ns: int) -> None:
+        """Our IKE daemon has heard, or never will, which message ID is the next one."""
+        case = self._cases.ours(client)
+        if case is not None and case.in_move is not None:
+            case.handover.reservation_applied()
+            if case.handover.unsent is not None:
+                self._send_unsent(case, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
+
+    def call_now(self, case: Case, *, now_ns: int) -> None:
+        """What is sent to a client reaches it, and its answer us, since a moment."""
+        if case.state is State.RECALLING and case.handover.unsent is None:
+            self._send_redirect(case, now_ns)
+
+    def ike_received(self, case: Case, data: bytes, *, now_ns: int) -> None:
+        """Perhaps the answer of a client that was told to stay."""
+        if case.state is State.RECALLING and case.handover.redirect and case.handover.redirect.hear(data):
+            self._cases.fire(case, Event.ANSWERED, now_ns=now_ns)
+
+    # The end
+
+    def _keep(self, case: Case, now_ns: int) -> None:
+        handover, cause = case.handover, case.cause
+        redirect, rival = handover.redirect, handover.rival
+        # One that began anew has lost the client too, and one that is cut off may have left it to us.
+        name = handover.other.gateway
+        is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)
+        if rival is not None and cause is Event.UNANSWERED and is_there:
+            self._conflicts.give_up(case, rival, now_ns=now_ns)
+            return
+        if cause is not Event.CANCELLED:
+            case.whereabouts.stayed(now_ns)
+        if redirect is not None:
+            # mark: reclaim-after-failed-check
+            if handover.is_called or cause is Event.ANSWERED:
+                # Else it was not looked for under the message IDs that another gateway's call leaves.
+                case.whereabouts.reclaimed(now_ns)
+            if cause is Event.ANSWERED:
+                # The target may have taken the client, and not said so.
+                target = handover.target
+                other = rival or Rival(target.gateway, Epoch(case.record.epoch.counter + 1, target.boot))
+                self._conflicts.overtake(case, other, last_redirect=redirect.answered, now_ns=now_ns)
+                # mark: answer-before-reclaim
+                was_left_to_us = case.ended_call is not None
+                if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
+                    # It may have obeyed another gateway under these keys: its answer ends all calls back.
+                    self._ceilings.go_above_target(case, now_ns=now_ns)
+            self._used_message_ids.catch_up(case, redirect, is_told=handover.unsent is None, now_ns=now_ns)
+        elif handover.reserved is not None:
+            self._used_message_ids.catch_up(case, handover.reserved, was_called=False, now_ns=now_ns)
+        self._outbox.report("client-kept", client=case.client, detail=cause.value)
+        if rival is not None and redirect is None:
+            # The client has yet to say whose it is.
+            self._conflicts.meet(case, rival, now_ns=now_ns)
+
+    def answered_late(self, case: Case, *, now_ns: int) -> None:
+        """A client that was called back in vain has heard it after all. Its record says so to any rival."""
+        self._ceilings.go_above_target(case, now_ns=now_ns)
+        # mark: reclaim-answered-late
+        self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
+
+
+def _expected_by(case: Case, now_ns: int) -> Sequence[int]:
+    """The message IDs that a client may expect, the likeliest first."""
+    handover = case.handover
+    first = max(handover.next_message_id, case.ike_sa.message_id_initiator)
+    if not handover.is_called or handover.reserved is not None:
+        # Nobody else had a reason to ask it anything above that on this IKE_SA.
+        return (first,)
+    if case.whereabouts.is_heard_since(now_ns - FRESH_NS):
+        return (first, first + 1, first + 2, first + 3)
+    # The target may have used up some more than it heard answers to: one at least, if it has the client.
+    return (first + 1, first + 2, first, first + 3)

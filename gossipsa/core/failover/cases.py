@@ -1,0 +1,357 @@
+"""Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
+
+A part that learns something about a client fires an event. `Cases` makes the transition and calls the actions
+that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from enum import IntEnum, auto
+from typing import Any
+
+from gossipsa.core.failover.case import Attempt, Case, Handover
+from gossipsa.core.failover.states import ACTIONS, IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.client_index import ClientIndex
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.timers import Timers
+from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
+
+REMEMBERED_MAX = 65_536
+"""Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
+_DUE_AT_ONCE = 64
+"""Then whatever else a gateway has to do has its turn."""
+_COUNTED = IN_TAKEOVER | IN_MOVE
+
+Action = Callable[[Case, int], None]
+"""Takes a case, and the time in nanoseconds."""
+
+
+class Due(IntEnum):
+    """What is done with a client when the time has come."""
+
+    STATE = auto()
+    """The timeout of the client's state: see `states.ACTIONS`."""
+    CONTEST = auto()
+    """conflict.py: it has said nothing since another gateway owns it too, and is yielded."""
+    CALL_BACK = auto()
+    """core/failover/calls_back.py: it has said nothing since another gateway left it to us."""
+    UNTAKEN = auto()
+    """core/failover/used_message_ids.py: it is sent again what it has yet to take of our requests."""
+    UNANSWERED = auto()
+    """core/failover/message_id_sync.py: it has not answered our IKE daemon, and is sent what it may have missed."""
+    IGNORED = auto()
+    """core/failover/message_id_sync.py: our IKE daemon is told of a request of it that it does not take."""
+    CEILING = auto()
+    """numbers.py: a replica that does not acknowledge a raised ceiling is awaited no longer."""
+    NEW_IKE_SA = auto()
+    """numbers.py: the IKE_SA with which it came by its ticket is replaced."""
+    NEW_KEYS = auto()
+    """core/tickets/awaited_keys.py: our IKE daemon is asked again for keys with which it can be served."""
+    LATE_REKEY = auto()
+    """late_rekeys.py: the probe on the IKE_SA that its former owner negotiated is retransmitted."""
+
+
+class Deadlines:
+    """A client has at most one of each name. That of its state ends with the state; any other may outlive
+    its reason, and its action looks first."""
+
+    def __init__(self) -> None:
+        self._timers: Timers[tuple[Due, Case]] = Timers()
+        self._actions: dict[Due, Action] = {}
+
+    def on(self, due: Due, action: Action) -> None:
+        self._actions[due] = action
+
+    def set(self, due: Due, case: Case, deadline_ns: int) -> None:
+        """Sets or replaces one."""
+        self._timers.set((due, case), deadline_ns)
+
+    def cancel(self, due: Due, case: Case) -> None:
+        self._timers.cancel((due, case))
+
+    def has(self, due: Due, case: Case) -> bool:
+        return (due, case) in self._timers
+
+    def next_deadline_ns(self) -> int | None:
+        return self._timers.next_deadline_ns()
+
+    def tick(self, *, now_ns: int) -> None:
+        """Does what is due, the earliest first. One by one: what is done may cancel the next."""
+        for _ in range(_DUE_AT_ONCE):
+            found = self._timers.pop_due(now_ns, at_most=1)
+            if not found:
+                return
+            due, case = found[0]
+            self._actions[due](case, now_ns)
+
+
+class Cases:
+    """Of every client that is ours, and of every other one of which something is open or known."""
+
+    def __init__(self, replicator: Replicator) -> None:
+        self._replicator = replicator
+        self.deadlines = Deadlines()
+        self.deadlines.on(Due.STATE, lambda case, now_ns: self._waited[case.state](case, now_ns))
+        self._cases: dict[ClientId, Case] = {}
+        self._changed: dict[ClientId, Case] = {}
+        self._remembered: dict[ClientId, None] = {}
+        self._released: list[ClientRecord] = []
+        self._takeovers: dict[ClientId, Case] = {}
+        self._moves: dict[ClientId, Case] = {}
+        self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
+        self._by_inbound_spi: ClientIndex[int] = ClientIndex()
+        self.counts = dict.fromkeys(State, 0)
+        """How many are in each state of a takeover or a move."""
+        self._entered: dict[tuple[State | None, State], Action] = {}
+        self._waited: dict[State, Action] = {}
+        self._left: dict[State, Callable[[Case], object]] = {}
+
+    def __iter__(self) -> Iterator[Case]:
+        return iter(self._cases.values())
+
+    # Actions
+
+    def attach(self, part: object, name: str) -> None:
+        """Bind the actions that `states.ACTIONS` lists under `name` to the methods of `part`."""
+        prefix = f"{name}."
+
+        def method(action: str | None) -> Any:
+            return (
+                getattr(part, action.removeprefix(prefix)) if action and action.startswith(prefix) else None
+            )
+
+        for state, actions in ACTIONS.items():
+            for before, action in ((None, actions.enter), *actions.enter_from.items()):
+                if enter := method(action):
+                    self.when_entered(state, enter, since=(before,))
+            if timeout := method(actions.timeout):
+                self.when_waited(state, timeout)
+            if leave := method(actions.leave):
+                self.when_left(state, leave)
+
+    def when_entered(self, state: State, action: Action, *, since: Iterable[State | None] = (None,)) -> None:
+        """Set `Actions.enter`, or `Actions.enter_from` for the previous states in `since`."""
+        self._entered.update({(before, state): action for before in since})
+
+    def when_waited(self, state: State, action: Action) -> None:
+        """Set `Actions.timeout`."""
+        self._waited[state] = action
+
+    def when_left(self, state: State, action: Callable[[Case], object]) -> None:
+        """Set `Actions.leave`."""
+        self._left[state] = action
+
+    # Finding them
+
+    def get(self, client: ClientId) -> Case | None:
+        return self._cases.get(client)
+
+    def open(self, client: ClientId) -> Case:
+        """The case of a client of which something is to be noted; a new one if it has none."""
+        case = self._cases.get(client)
+        if case is None:
+            case = self._cases[client] = Case(client)
+        self._changed[client] = case
+        return case
+
+    def ours(self, client: ClientId | None) -> Case | None:
+        case = self._cases.get(client) if client is not None else None
+        return case if case is not None and case.in_ownership is not None else None
+
+    def all_ours(self) -> Iterator[Case]:
+        return (self._cases[owned.record.client] for owned in self._replicator.owned())
+
+    def being_taken(self, client: ClientId) -> Case | None:
+        return self._takeovers.get(client)
+
+    def takeovers(self) -> Iterator[Case]:
+        """In the order in which they began. They may end meanwhile."""
+        return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
+
+    @property
+    def has_takeovers(self) -> bool:
+        return bool(self._takeovers)
+
+    def moves(self) -> Iterator[Case]:
+        """The same of moves."""
+        return (case for case in tuple(self._moves.values()) if case.client in self._moves)
+
+    @property
+    def moving(self) -> int:
+        """How many of those there are."""
+        return len(self._moves)
+
+    @property
+    def claimed(self) -> int:
+        """For how many other holders are asked, or have granted them, and nothing else has been done yet."""
+        return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
+
+    def is_leaving(self, client: ClientId) -> bool:
+        case = self._cases.get(client)
+        return case is not None and case.is_leaving
+
+    def listen(self, case: Case, *spis: IkeSpis) -> None:
+        """Lets what a client says on these IKE_SAs, and no others, find its way to its takeover."""
+        self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
+        case.attempt.listen_on(spis)
+
+    def listening_on(self, spis: IkeSpis) -> list[Case]:
+        return [self._cases[client] for client in self._by_ike_sa.of(spis)]
+
+    def note_inbound_spis(self, case: Case, *spis: int) -> None:
+        """SAs with these, and no others, are installed for its takeover."""
+        self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
+        case.attempt.note_inbound_spis(spis)
+
+    def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
+        """Clients of which the kernel has such an SA: ours, and those that are being called."""
+        for client in self._replicator.index.all_with_inbound_spi(spi):
+            yield client, self._cases[client].record.state
+        for client in self._by_inbound_spi.of(spi):
+            case = self._cases[client]
+            if case.state in INSTALLED and case.installed.provisional is not None:
+                yield client, case.installed.provisional
+
+    # Beginnings and ends
+
+    def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> Case:
+        """A client has connected to our own IKE daemon."""
+        return self._note_owned(self._replicator.create(client, state, home=home))
+
+    def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> Case:
+        """See `Replicator.own`. A new epoch of ours takes along all that is known of the client."""
+        return self._note_owned(self._replicator.own(record, former=former))
+
+    def disown(
+        self, case: Case, *, successor: GatewayName | None = None, is_released: bool = False, now_ns: int = 0
+    ) -> ClientRecord:
+        """See `Replicator.disown`. Returns our last record."""
+        record = case.record
+        self._replicator.disown(case.client, successor=successor, is_released=is_released, now_ns=now_ns)
+        case.end_ownership()
+        self._follow_ownership(case)
+        if is_released:
+            self._released.append(record)
+        return record
+
+    def take_released(self) -> list[ClientRecord]:
+        """Returns the last records of the clients that were released since the previous call."""
+        released, self._released = self._released, []
+        return released
+
+    def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> Case:
+        """The client waits, and for nothing yet."""
+        case = self.open(client)
+        self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
+        case.begin_takeover(attempt)
+        self.fire(case, Event.BEGUN, now_ns=now_ns)
+        return case
+
+    def begin_move(self, case: Case, handover: Handover, event: Event, *, now_ns: int) -> None:
+        """Of a client with which nothing is being done."""
+        assert case.state is State.OURS
+        case.begin_move(handover)
+        self.fire(case, event, now_ns=now_ns)
+
+    # The table at work
+
+    def fire(self, case: Case, event: Event, *, now_ns: int) -> None:
+        """Something happened to a client. What the table does not know in its state changes nothing."""
+        before = case.state
+        if self._step(case, event):
+            action = self._entered.get((before, case.state)) or self._entered.get((None, case.state))
+            if action is not None:
+                action(case, now_ns)
+            if case.state not in IN_TAKEOVER:
+                self._follow_ownership(case)
+
+    def wait(self, case: Case, *, until_ns: int) -> None:
+        """In its state, unless something happens before."""
+        self.deadlines.set(Due.STATE, case, until_ns)
+
+    def _step(self, case: Case, event: Event) -> bool:
+        before = case.state
+        after = TRANSITIONS[before].get(event)
+        if after is None:
+            return False
+        self.deadlines.cancel(Due.STATE, case)
+        if (left := self._left.get(before)) is not None:
+            left(case)
+        case.enter(after, event)
+        self._changed[case.client] = case
+        if before in _COUNTED:
+            self.counts[before] -= 1
+        if after in _COUNTED:
+            self.counts[after] += 1
+        if after in IN_TAKEOVER:
+            self._takeovers[case.client] = case
+        else:
+            self._takeovers.pop(case.client, None)
+        if after in IN_MOVE:
+            self._moves[case.client] = case
+        else:
+            self._moves.pop(case.client, None)
+        if case.in_takeover is not None and after not in IN_TAKEOVER:
+            self.listen(case)
+            self.note_inbound_spis(case)
+        return True
+
+    def _note_owned(self, owned: OwnedRecord) -> Case:
+        case = self.open(owned.record.client)
+        case.begin_ownership(owned)
+        self._follow_ownership(case)
+        return case
+
+    def _follow_ownership(self, case: Case) -> None:
+        """A takeover goes on to its end whoever owns the client; every other state says who does."""
+        self._changed[case.client] = case
+        self._step(case, Event.OWNED if case.is_ours else Event.DISOWNED)
+        case.end_what_is_over()
+
+    # What has changed
+
+    def note_changed(self, case: Case) -> None:
+        """Something else than its state or its owner."""
+        self._changed[case.client] = case
+
+    def note_copied(self, client: ClientId) -> None:
+        """A replica has the latest version of an owned client's record."""
+        case = self._cases[client]
+        # Of very many, few wait for that.
+        if case.installed.is_lost or case.installed.raising:
+            self._changed[client] = case
+
+    def changed(self) -> tuple[Case, ...]:
+        """Since the last call of `take_changed`."""
+        return tuple(self._changed.values())
+
+    def take_changed(self) -> tuple[Case, ...]:
+        changed = self.changed()
+        self._changed.clear()
+        return changed
+
+    def close_if_over(self, case: Case) -> None:
+        """A case ends when nothing is open about it, and nothing is known."""
+        client = case.client
+        if case.state is not State.KEPT or case.is_leaving or client in self._changed:
+            self._remembered.pop(client, None)
+        elif case.is_remembered:
+            self._remembered[client] = None
+            if len(self._remembered) > REMEMBERED_MAX:
+                self._forget_oldest()
+        elif self._cases.get(client) is case:
+            self._remembered.pop(client, None)
+            del self._cases[client]
+
+    def _forget_oldest(self) -> None:
+        client = next(iter(self._remembered))
+        del self._remembered[client]
+        case = self._cases.get(client)
+        if case is not None and case.state is State.KEPT and not case.is_leaving:
+            del self._cases[client]
+            self._changed.pop(client, None)
+            self.deadlines.cancel(Due.CALL_BACK, case)

@@ -1,0 +1,275 @@
+"""At a replica: which clients could be taken over here.
+
+A copy counts only where its client can be taken over. Each record is looked at when it comes, and again when
+our IKE daemon has another configuration, or we have other addresses. Its owner is told why we could not take
+the client, and when that is over. What the core cannot tell itself it asks of the driver, some clients at a
+time. If the answer is late, or the IKE daemon is down, the owner is told that the copy is not checked. Such a
+copy does not count as protection, but a takeover is still tried with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.redirect import local_endpoint, with_endpoints
+from gossipsa.core.failover.unchecked_copies import UncheckedCopies
+from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.inputs import ClientsChecked
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import TellVerdicts, Verdict, in_parts
+from gossipsa.core.replication.counter_delivery import CounterDelivery
+from gossipsa.core.replication.demands import demands_of
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.ipsec.security_association import ClientState, IpsecMode
+
+_LOOKED_AT_AT_ONCE = 32
+"""Some 5 ms of work."""
+_MEANS_SETTLE_NS = 4_000_000_000
+"""An IKE daemon that has just started loads its connections one after the other: what it lacks meanwhile
+would have thousands of copies made elsewhere, and dropped again."""
+_RETRY_NS = 30_000_000_000
+"""Between further tries to check copies that the driver could not check."""
+_TOLD_AT_ONCE = 64
+"""A reason can be long."""
+_NEW_MEANS = ClientId(b"")
+"""Waits among the clients of whom an owner is to be told: it may try again those that are not here."""
+
+
+class Fitness(Part):
+    """Finds out about each copy here, and tells the owners."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._ike_port = shared.settings.ike_port
+        self._resend_interval_ns = shared.settings.replication.resend_interval_ns
+        self._to_look_at: dict[ClientId, None] = {}
+        self._arrived: dict[ClientId, None] = {}
+        """New, changed or unchecked copies. They are looked at first, also while new means settle."""
+        self._unchecked = UncheckedCopies()
+        self._retry_ns = 0
+        self._has_ike_daemon = True
+        self._being_checked: dict[ClientId, Epoch] | None = None
+        """Whom the driver was asked about, and has not answered for."""
+        self._means = 0
+        """Counts how often our means changed."""
+        self._has_new_means = False
+        self._settled_ns: int | None = None
+        """When new means count as settled: nothing is looked at before."""
+        self._deliveries: dict[GatewayName, CounterDelivery] = {}
+        """Of verdicts, to owners that were ever refused a client."""
+        self._messages = 0
+        self._able: dict[ClientId, None] = {}
+        """Whose owner is gone, and who can be taken since this was last asked."""
+        self._now_ns = 0
+
+    def take_able(self) -> tuple[ClientId, ...]:
+        """Clients of dead gateways that could not be taken over, and can be since the last call."""
+        able, self._able = tuple(self._able), {}
+        return able
+
+    def kept(self, clients: Iterable[ClientId]) -> None:
+        """New or newer records came."""
+        arrived = dict.fromkeys(clients)
+        self._arrived.update(arrived)
+        self._unchecked.add(arrived)
+
+    def is_checked(self, client: ClientId) -> bool:
+        """False for a copy of which it is not known whether we could take its client over."""
+        return client not in self._unchecked
+
+    def ike_daemon_is(self, *, there: bool) -> None:
+        """Without an IKE daemon no copy can be checked, and earlier results do not hold."""
+        self._has_ike_daemon = there
+        if there:
+            self.means_changed()
+        else:
+            self.kept(self._store.clients())
+
+    def means_changed(self) -> None:
+        """IKE daemon or addresses are not what they were."""
+        self._means += 1
+        self._has_new_means = True
+        self._to_look_at.update(dict.fromkeys(self._store.clients()))
+        self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
+
+    def checked(self, event: ClientsChecked) -> None:
+        """The driver found out. Clients that it leaves out stay unchecked, and are tried again later."""
+        asked, self._being_checked = self._being_checked or {}, None
+        reasons = dict(event.reasons) if self._has_ike_daemon else {}
+        for client in asked:
+            if client in self._store:
+                self._conclude(client, reasons.get(client))
+
+    def failed(self, client: ClientId, reason: str) -> None:
+        """It was tried, and could not be done for a reason that lies in the client."""
+        # What is in the way for a while is no reason to give up.
+        if client in self._store and Obstacle.of(reason) is not Obstacle.IN_USE:
+            self._judge(client, reason)
+
+    def hear_acknowledgement(self, sender: Holder, number: int, *, now_ns: int) -> None:
+        """An owner has noted what it was told."""
+        delivery = self._deliveries.get(sender.gateway)
+        if delivery is not None:
+            delivery.acknowledged(number, now_ns=now_ns)
+
+    def finish(self, *, now_ns: int) -> None:
+        """Ends a run of the core."""
+        self._now_ns = now_ns
+        if self._has_new_means:
+            self._has_new_means, self._settled_ns = False, now_ns + _MEANS_SETTLE_NS
+        if self._settled_ns is not None and now_ns >= self._settled_ns:
+            self._settled_ns = None
+            for delivery in self._deliveries.values():
+                delivery.add(_NEW_MEANS)
+        if now_ns >= self._retry_ns:
+            self._retry_ns = now_ns + _RETRY_NS
+            self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
+            # Without an IKE daemon nothing else removes the entries of copies that were dropped.
+            for client in [client for client in self._arrived if client not in self._store]:
+                del self._arrived[client]
+                self._unchecked.remove(client)
+        if self._can_look():
+            self._look()
+        for client in self._unchecked.take_due(now_ns=now_ns):
+            if (kept := self._store.peek(client)) is None:
+                self._unchecked.remove(client)
+            else:
+                self._delivery(kept.owner).add(client)
+        for owner, delivery in self._deliveries.items():
+            if self._can_be_told(owner):
+                self._tell(owner, delivery, now_ns)
+
+    def next_deadline_ns(self) -> int | None:
+        return earliest(
+            self._settled_ns,
+            self._unchecked.next_deadline_ns(),
+            self._now_ns if self._can_look() else None,
+            *[
+                delivery.next_deadline_ns()
+                for owner, delivery in self._deliveries.items()
+                if self._can_be_told(owner)
+            ],
+        )
+
+    def _can_be_told(self, owner: GatewayName) -> bool:
+        """One that is not there may be back, and is told then."""
+        return self._peers.is_live(owner) and self._peers.level(owner) >= TellVerdicts.NEW_AT
+
+    def _can_look(self) -> bool:
+        has_work = self._arrived or (self._to_look_at and self._settled_ns is None)
+        return bool(has_work) and self._being_checked is None and self._has_ike_daemon
+
+    def _look(self) -> None:
+        """Judges some clients, or has the driver find out."""
+        asked: dict[ClientId, ClientState] = {}
+        epochs: dict[ClientId, Epoch] = {}
+        for client in tuple(islice(self._arrived or self._to_look_at, _LOOKED_AT_AT_ONCE)):
+            self._arrived.pop(client, None)
+            self._to_look_at.pop(client, None)
+            kept = self._store.peek(client)
+            if kept is None:
+                self._unchecked.remove(client)
+                continue
+            record = self._store.get(client)
+            assert record is not None
+            state = self._as_ours(record)
+            # Not its gateway's address: a client that moves to another one makes no work for its replicas.
+            demands = hash((self._means, state if isinstance(state, str) else demands_of(state)))
+            if kept.demands == demands:
+                if self._unchecked.remove(client) or kept.obstacle:
+                    # Its owner may be another one, or another boot.
+                    self._delivery(kept.owner).add(client)
+                continue
+            kept.demands = demands
+            if isinstance(state, str):
+                self._conclude(client, state)
+            else:
+                asked[client], epochs[client] = state, record.epoch
+        if asked:
+            self._being_checked = epochs
+            self._outbox.do(CheckClients(clients=tuple(asked.items())))
+
+    def _as_ours(self, record: ClientRecord) -> ClientState | str:
+        """The client as it would be served here, or why it could not be."""
+        ike_sa = record.state.ike_sa
+        own = self._told_addresses.could_serve(record)
+        if own is None:
+            return Obstacle.NO_ADDRESS.because(
+                f"the standby has no IPv{ike_sa.remote.address.version} IKE address; add one to `[ike] "
+                "addresses` there"
+            )
+        if self._told_addresses.is_missing(own):
+            return Obstacle.NO_ADDRESS.because(
+                f"the standby's IKE address {own} is not on its host; correct `[ike] addresses` there. "
+                "Behind a NAT, the public address belongs in `[ike] public_addresses`"
+            )
+        if not self._told_addresses.is_unmoved(record, own) and any(
+            child.mode is IpsecMode.TRANSPORT for child in record.state.children
+        ):
+            return Obstacle.TRANSPORT_MODE.because(
+                "a transport mode SA is bound to its gateway's address; connect the client to a service "
+                "address, or use tunnel mode"
+            )
+        if reason := self._told_addresses.nat_obstacle(record, own):
+            return reason
+        local = local_endpoint(ike_sa.remote, own, ike_port=self._ike_port)
+        return with_endpoints(record.state, local=local, remote=ike_sa.remote)
+
+    def _conclude(self, client: ClientId, reason: str | None) -> None:
+        """Take the result of a check: an obstacle, an empty text for none, or None if there is no result."""
+        is_settling = self._settled_ns is not None
+        # While new means settle only a success counts: the IKE daemon may still be loading its connections.
+        if reason is not None and not (reason and is_settling):
+            self._judge(client, reason)
+            return
+        kept = self._store.peek(client)
+        assert kept is not None
+        kept.demands = 0
+        self._unchecked.add((client,))
+        if is_settling:
+            self._to_look_at[client] = None
+
+    def _judge(self, client: ClientId, reason: str) -> None:
+        kept = self._store.peek(client)
+        assert kept is not None
+        if reason and Obstacle.of(reason) is Obstacle.OTHER:
+            reason = Obstacle.OTHER.because(reason.removeprefix(f"{Obstacle.OTHER}: "))
+        if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
+            self._able[client] = None
+        # A newer record may wait for its own check.
+        was_overdue = client not in self._arrived and self._unchecked.remove(client)
+        if kept.obstacle or reason or was_overdue:
+            self._store.note_obstacle(client, reason)
+            self._delivery(kept.owner).add(client)
+
+    def _delivery(self, owner: GatewayName) -> CounterDelivery:
+        delivery = self._deliveries.get(owner)
+        if delivery is None:
+            delivery = CounterDelivery(resend_interval_ns=self._resend_interval_ns)
+            self._deliveries[owner] = delivery
+        return delivery
+
+    def _tell(self, owner: GatewayName, delivery: CounterDelivery, now_ns: int) -> None:
+        due = delivery.take_due(now_ns=now_ns)
+        told = [client for client in due if client == _NEW_MEANS or client in self._store]
+        for part in in_parts(told, _TOLD_AT_ONCE):
+            verdicts = []
+            for client in part:
+                kept = self._store.peek(client)
+                if kept is not None and kept.owner == owner:
+                    is_unchecked = self._unchecked.is_overdue(client)
+                    verdicts.append(
+                        Verdict(
+                            client=client, epoch=kept.epoch, reason=kept.obstacle, is_unchecked=is_unchecked
+                        )
+                    )
+            self._messages += 1
+            message = TellVerdicts(
+                number=self._messages, verdicts=tuple(verdicts), has_new_means=_NEW_MEANS in part
+            )
+            self._outbox.send(owner, message)
+            delivery.sent(self._messages, part, now_ns=now_ns)

@@ -1,0 +1,274 @@
+"""What IKE daemon and kernel have of a client: the way in, and the way out.
+
+`Installs`: first provisionally, as its record has it, with our own address and numbers; for good when it has
+answered. `Removals`: one that is ours no more is deleted, and its owner gets the last numbers of our kernel.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    CloseWindow,
+    InstallClient,
+    OutboundNumbers,
+    RemoveClient,
+)
+from gossipsa.core.model.failover_messages import OfferOutcome
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import CounterUpdate
+from gossipsa.errors import CallerError
+from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.ipsec.security_association import ClientState, SaCounters
+
+_UNTAKEN_MAX = 16
+
+
+class Installs(Part):
+    """Has IKE daemon and kernel get clients, and prepares what these are told."""
+
+    def __init__(self, shared: Shared, *, numbers: TakerNumbers) -> None:
+        super().__init__(shared)
+        self._numbers = numbers
+        self._ike_port = shared.settings.ike_port
+
+    def install(self, case: Case, record: ClientRecord, *, remote: Endpoint) -> bool:
+        """False if the record is of no use here. Nothing is installed yet if the attempt is a quiet one.
+
+        Args:
+            remote: where the client is likely to be.
+        """
+        attempt = case.attempt
+        own = self._told_addresses.serving(record, remote)
+        try:
+            if own is None:
+                raise CallerError("this gateway has no IKE address of the client's address family")
+            if reason := self._told_addresses.nat_obstacle(record, own):
+                raise CallerError(reason)
+            if not self._numbers.suffice(attempt, record):
+                raise CallerError("the client was rekeyed after its sequence numbers were chosen")
+            local = local_endpoint(remote, own, ike_port=self._ike_port)
+            state = with_endpoints(record.state, local=local, remote=remote)
+            self._check_inbound_spis(case, state)
+            redirect = Redirect(
+                state,
+                local=local,
+                settings=self._settings,
+                entropy=self._entropy,
+                message_ids=message_ids_for(record, is_living=attempt.consented),
+                further_addresses=self._told_addresses.besides(own, record),
+                is_at_local=self._told_addresses.is_unmoved(record, own),
+                earlier=attempt.redirect,
+                paths=self._told_addresses.paths_from(own),
+                is_old=record.is_brought,
+            )
+        except CallerError as error:
+            self._outbox.report("record-unusable", client=case.client, detail=str(error))
+            return False
+        attempt.prepare(record, redirect)
+        case.installed.uninstall()
+        if not attempt.is_quiet:
+            self._put_in(case, record, state)
+        return True
+
+    def _check_inbound_spis(self, case: Case, state: ClientState) -> None:
+        """Charon draws them from 2^28, each for itself: of some thousand clients, one has that of a client
+        here. The kernel keeps the first SA, which would get the other one's numbers, and be deleted with it.
+
+        Raises:
+            CallerError: it has to go to another gateway, or wait until one of the two is rekeyed.
+        """
+        for child in state.children:
+            for client, other in self._cases.states_with_inbound_spi(child.inbound_spi):
+                if client != case.client and other.ike_sa.local.address == state.ike_sa.local.address:
+                    raise CallerError(
+                        f"another client on this gateway already uses inbound SPI {child.inbound_spi:08x}"
+                    )
+
+    def commit(self, case: Case, *, now_ns: int) -> None:
+        """A client has answered: owns it under the epoch of the attempt, and has it activated."""
+        newest = self._store.take(case.client)
+        assert newest is not None
+        self._catch_up(case, newest)
+        attempt, redirect = case.attempt, case.attempt.redirect
+        assert attempt.record is not None
+        assert redirect is not None
+        # What was installed counts: an owner that was not dead may have sent a newer record meanwhile.
+        record = attempt.record.with_ceilings({key.outbound_spi: key.ceiling for key in newest.keys})
+        record = record.with_counters(newest.counters)
+        # Above all that the client was sent: see core/failover/used_message_ids.py.
+        message_id = redirect.end_message_id
+        expected = record.state.ike_sa.message_id_responder
+        state = with_endpoints(record.state, local=redirect.local, remote=redirect.remote)
+        state = state.with_message_ids(initiator=message_id, responder=expected)
+        taken = (
+            msgspec.structs.replace(record, state=state, last_redirect=redirect.answered, first_untaken=None)
+            .succeeded_by(self._me.gateway, attempt.epoch)
+            .with_ceilings({spi: numbers.last for spi, numbers in attempt.ranges.items()})
+        )
+        former = (record.owner, *(holder.gateway for holder in (*record.replicas, *newest.replicas)))
+        if attempt.may_be_overtaken:
+            former += self._peers.live()
+        self._cases.own(taken, former=former)
+        case.owned.in_use = dict(attempt.ranges)
+        case.installed.block_keys(
+            key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
+        )
+        case.whereabouts.taken_over(record, now_ns)
+        self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
+        if record.counters != attempt.record.counters:
+            # An owner that was not dead went on receiving after the client was installed here.
+            self._outbox.do(CloseWindow(client=case.client, state=state, counters=record.counters))
+        self._outbox.do(
+            ActivateClient(
+                client=case.client,
+                epoch=attempt.epoch,
+                state=state,
+                message_id_initiator=message_id,
+                route_offset=taken.route_offset,
+                stays_blocked=bool(case.installed.unusable),
+            )
+        )
+
+    def _catch_up(self, case: Case, newest: ClientRecord) -> None:
+        """Installs a client that has answered, if it was called quietly; anew, if it has other CHILD_SAs by
+        now, or is elsewhere."""
+        attempt, installed = case.attempt, case.installed
+        assert attempt.record is not None
+        assert attempt.redirect is not None
+        record = attempt.record
+        # mark: newest-children-installed
+        if newest.state.children != record.state.children:
+            record = self._rekeyed(case, record, newest)
+        state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
+        if state != installed.provisional:
+            if installed.provisional is not None:
+                # Nothing was sent yet under what is taken away.
+                self._outbox.do(
+                    RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
+                )
+            # mark: late-install-failed
+            installed.install_late()
+            self._put_in(case, record, state)
+
+    # mark: late-rekey-applied
+    def _rekeyed(self, case: Case, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
+        """The client rekeyed at its owner while we told it to come: its newest record, if that is of use.
+
+        An owner that was taken for dead and lives has granted us numbers of the new keys; else they are
+        replaced before anything is sent.
+        """
+        attempt = case.attempt
+        ranges = self._numbers.free_ranges(newest)
+        lacks_numbers = attempt.consented and len(ranges) < len(newest.keys)
+        if lacks_numbers or newest.state.ike_sa.spis != record.state.ike_sa.spis:
+            # What is not closed: see core/failover/handovers.py.
+            self._outbox.report("handover-out-of-step", client=case.client, gateway=attempt.owner)
+            return record
+        self._outbox.report("handover-caught-up", client=case.client, gateway=attempt.owner)
+        attempt.use_numbers(ranges)
+        return newest
+
+    def _put_in(self, case: Case, record: ClientRecord, state: ClientState) -> None:
+        """`state` is the record's, with our own address."""
+        attempt, numbers = case.attempt, []
+        for child in state.children:
+            counters = record.counters_of(child.outbound_spi)
+            mine = attempt.ranges.get(child.outbound_spi)
+            # Without numbers of ours, the kernel stops where others' begin.
+            ceiling = record.ceiling_of(child.outbound_spi)
+            numbers.append(
+                OutboundNumbers(
+                    outbound_spi=child.outbound_spi,
+                    inbound_spi=child.inbound_spi,
+                    sent=mine.first - 1 if mine else ceiling,
+                    packet_limit=mine.last if mine else ceiling,
+                    received=counters.received if counters else 0,
+                    window_bitmap=counters.window_bitmap if counters else (),
+                )
+            )
+        case.installed.install(state)
+        self._cases.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
+        attempt.use_record(record)
+        self._outbox.do(
+            InstallClient(
+                client=case.client,
+                epoch=attempt.epoch,
+                state=state,
+                numbers=tuple(numbers),
+                is_beside=attempt.is_quiet,
+            )
+        )
+
+
+def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...] | None:
+    """Those that the client may expect; None if nothing special is known."""
+    known = record.state.ike_sa.message_id_initiator
+    first = record.first_untaken
+    if first is None or first.spis != record.state.ike_sa.spis or first.message_id >= known:
+        # Of a living owner the next one, or one more if it asked the client meanwhile.
+        return (known, known + 1) if is_living else None
+    # Left out for us by a living owner; or the client slept when its owner called it.
+    untaken = range(first.message_id, min(known, first.message_id + _UNTAKEN_MAX))
+    return tuple(untaken) if is_living else (*untaken, known, known + 1)
+
+
+class Removals(Part):
+    """Clients that are being taken out, since another gateway owns them or may take them."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._count = 0
+
+    def __len__(self) -> int:
+        """Those whose owner is known."""
+        return self._count
+
+    def take_out(self, case: Case, record: ClientRecord, successor: Rival) -> None:
+        """Deletes what kernel and IKE daemon have of a client, as our last record has it."""
+        self._await_numbers(case, successor)
+        self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
+
+    def release(self, record: ClientRecord) -> None:
+        """The same of one that whoever has a copy may take."""
+        self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
+        self._cases.open(record.client).installed.release(record)
+
+    def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
+        """The client was taken out, or could not be: its owner learns the last numbers, if there are any."""
+        installed = self._cases.open(client).installed
+        if installed.successor is not None:
+            self._close_windows(client, installed.successor, counters)
+            self._count -= 1
+        installed.removed(counters)
+
+    def succeeded(self, client: ClientId, owner: Rival) -> None:
+        """A client that may have been ours has another owner."""
+        case = self._cases.get(client)
+        if case is None or (released := case.installed.take_released()) is None:
+            return
+        self._cases.note_changed(case)
+        # mark: owner-told-of-release
+        if owner.epoch < released.epoch:
+            # We had taken the client from it, and nobody else is left to say so.
+            next_id = released.next_message_id
+            self._notices.tell_owner(owner.gateway, client, owner.epoch, OfferOutcome.GAVE_UP, next_id)
+        if released.counters is None:
+            self._await_numbers(case, owner)
+        else:
+            # mark: windows-closed-after-address-move
+            self._close_windows(client, owner, released.counters)
+
+    def _await_numbers(self, case: Case, successor: Rival) -> None:
+        self._count += case.installed.successor is None
+        case.installed.leave_to(successor)
+
+    def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
+        if counters:
+            update = CounterUpdate(client=client, epoch=owner.epoch, counters=counters)
+            self._notices.close_windows(owner.gateway, update)

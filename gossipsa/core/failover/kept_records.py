@@ -1,0 +1,222 @@
+"""The records that this gateway keeps for others, and what others say of who owns a client."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.conflict import Conflicts
+from gossipsa.core.failover.connections import Connections
+from gossipsa.core.failover.installing import Removals
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
+from gossipsa.core.model.replication_messages import (
+    AcknowledgeCounters,
+    AcknowledgeDrops,
+    AcknowledgeRecords,
+    AmendRecords,
+    DropRecords,
+    PutRecords,
+    RecordCopy,
+    RecordVersion,
+    UpdateCounters,
+)
+from gossipsa.core.model.sent_request import obeyed_later
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.identifiers import ClientId, GatewayName, Holder
+
+
+class KeptRecords(Part):
+    """Stores and drops records; the highest epoch wins, and whoever believes otherwise is told."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        *,
+        takeovers: Takeovers,
+        announcer: Announcer,
+        conflicts: Conflicts,
+        removals: Removals,
+        connections: Connections,
+    ) -> None:
+        super().__init__(shared)
+        self._takeovers = takeovers
+        self._announcer = announcer
+        self._conflicts = conflicts
+        self._removals = removals
+        self._connections = connections
+
+    def hear_put(self, sender: Holder, message: PutRecords, *, now_ns: int) -> None:
+        """Keeps what an owner puts here, and acknowledges it."""
+        kept, stale = [], []
+        refused = 0
+        for copy in message.copies:
+            record = copy.record
+            is_theirs = record.owner == sender.gateway and record.epoch.boot == sender.boot
+            if not is_theirs or not record.is_sound or not self._store.has_room(record):
+                refused += 1
+                continue
+            if self._me not in record.replicas:
+                # It waited for an earlier boot of ours, and so did the lanes with it (rule R2).
+                continue
+            case = self._cases.ours(record.client)
+            if case is not None:
+                if record.epoch < case.record.epoch:
+                    self._announcer.tell(sender.gateway, record.client)
+                    self._takeovers.late_rekeys.hear_of_record(case, record, now_ns=now_ns)
+                    continue
+                rival = Rival(sender.gateway, record.epoch, record.obeyed)
+                if not self._conflicts.meet(case, rival, now_ns=now_ns):
+                    continue
+            newer = self._keep(sender, copy, now_ns)
+            if newer is not None:
+                stale.append(newer)
+                continue
+            kept.append(RecordVersion.of(record))
+        if refused:
+            # One line, however many: what others send must not fill a disk.
+            self._outbox.report("record-refused", gateway=sender.gateway, count=refused)
+        self._answer(sender, kept, stale)
+
+    def hear_amendments(self, sender: Holder, message: AmendRecords) -> None:
+        """News of records that are here. Those that are not, or not so new, come again whole."""
+        kept, stale = [], []
+        for amended in message.amendments:
+            if amended.epoch.boot != sender.boot:
+                continue
+            newer = self._store.amend(amended, message.replicas, owner=sender.gateway)
+            if newer is not None:
+                stale.append(Ownership.of(newer))
+            elif self._store.has(amended.client, (amended.epoch, amended.sequence)):
+                kept.append(RecordVersion.of(amended))
+        self._answer(sender, kept, stale)
+
+    def hear_counters(self, sender: Holder, message: UpdateCounters) -> None:
+        """Sequence numbers of clients whose records are here."""
+        stale = [
+            Ownership.of(newer)
+            for update in message.updates
+            if update.epoch.boot == sender.boot and (newer := self._store.update_counters(update)) is not None
+        ]
+        self._outbox.send(sender.gateway, AcknowledgeCounters(number=message.number))
+        self._answer(sender, (), stale)
+
+    def _answer(self, sender: Holder, kept: Sequence[RecordVersion], stale: Sequence[Ownership]) -> None:
+        """An owner hears what is kept here, and which of its clients are somebody else's."""
+        if kept:
+            self._outbox.send(sender.gateway, AcknowledgeRecords(versions=tuple(kept)))
+        if stale:
+            self._outbox.send(sender.gateway, AnnounceOwnership(ownerships=tuple(stale)))
+
+    def hear_drop(self, sender: Holder, message: DropRecords, *, now_ns: int) -> None:
+        """The owner has the record elsewhere, or the client is gone."""
+        for version in message.versions:
+            record = self._store.peek(version.client)
+            if record is None or record.owner != sender.gateway:
+                continue
+            # A newer version was put here since, and the drop was late.
+            if record.version <= (version.epoch, version.sequence):
+                self._takeovers.drop_copy(version.client, version.epoch, by=sender.gateway, now_ns=now_ns)
+        self._outbox.send(sender.gateway, AcknowledgeDrops(versions=message.versions))
+
+    def drop_all(self, *, now_ns: int) -> None:
+        """Others' clients are not ours to take any more."""
+        for client in self._store.clients():
+            kept = self._store.peek(client)
+            assert kept is not None
+            self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
+
+    def hear_announcement(self, sender: Holder, message: AnnounceOwnership, *, now_ns: int) -> None:
+        """Somebody owns a client, by its own word or by a replica's."""
+        obeyed = [ownership for ownership in message.ownerships if self._obey(sender, ownership, now_ns)]
+        if obeyed:
+            self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
+
+    def _keep(self, sender: Holder, copy: RecordCopy, now_ns: int) -> Ownership | None:
+        """Returns who owns the client, if that is somebody with a higher epoch, or whom it obeyed later."""
+        record = copy.record
+        known = self._store.peek(record.client)
+        known_owner = known.owner if known is not None else sender.gateway
+        latest = self._store.get(record.client) if known_owner != sender.gateway else None
+        if latest is not None and obeyed_later(latest.obeyed, record.obeyed):
+            # The sender has yet to hear of it, and may drop the record when its client falls silent.
+            return Ownership.of(latest)
+        newer = self._store.put(copy)
+        if newer is not None and newer.epoch > record.epoch:
+            self._outbox.report("record-stale", gateway=sender.gateway, client=record.client)
+            return Ownership.of(newer)
+        self._succeeded(record.client, Rival(record.owner, record.epoch))
+        self._takeovers.superseded(record.client, record.epoch, by=record.owner, now_ns=now_ns)
+        self._connections.kept(record, known=known, now_ns=now_ns)
+        if known_owner != sender.gateway and self._peers.is_live(known_owner):
+            # It may not be among those whom the new owner knows to tell.
+            self._outbox.send(known_owner, AnnounceOwnership(ownerships=(Ownership.of(record),)))
+        return None
+
+    def _obey(self, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
+        """True if the sender owns the client, for all that we know now."""
+        if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
+            # Nobody whom we could tell, or yield to.
+            return False
+        case = self._cases.ours(ownership.client)
+        if case is not None and not self._yields(case, sender, ownership, now_ns):
+            return False
+        if ownership.owner == self._me.gateway:
+            return False
+        if case is None and ownership.owner == sender.gateway:
+            self._connections.hear_of_ike_sa(ownership, now_ns=now_ns)
+        record = self._store.peek(ownership.client)
+        if ownership.owner != sender.gateway:
+            if record is not None and record.epoch < ownership.epoch:
+                # It may not know of our copy, and tells us itself when it does.
+                self._tell_of_owner(ownership.owner, record)
+            return False
+        self._succeeded(ownership.client, Rival(ownership.owner, ownership.epoch))
+        if record is not None and record.epoch > ownership.epoch:
+            # Of an earlier boot of the owner's, perhaps, that it did not hear of.
+            self._tell_of_owner(sender.gateway, record)
+            return False
+        if record is not None and record.epoch < ownership.epoch:
+            # mark: superseded-copy-dropped
+            self._takeovers.drop_copy(ownership.client, ownership.epoch, by=ownership.owner, now_ns=now_ns)
+        return True
+
+    def _tell_of_owner(self, to: GatewayName, record: PackedRecord) -> None:
+        """Somebody believes that a client is another gateway's than our copy says."""
+        self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
+
+    def _yields(self, case: Case, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
+        """True if a client of ours was given up to whom a gateway names as its owner."""
+        rival = Rival(
+            ownership.owner,
+            ownership.epoch,
+            ownership.obeyed,
+            ownership.connection,
+            is_same=self._connections.is_same(case, ownership),
+        )
+        if ownership.owner == self._me.gateway:
+            # A replica knows what an earlier boot of ours owned.
+            if case.record.epoch < ownership.epoch:
+                self._conflicts.overtake(case, rival, now_ns=now_ns)
+            return False
+        if (
+            ownership.connection is not None
+            and not rival.is_same
+            # The peer has both.
+            # mark: site-connections-both-kept
+            and self._connections.may_both_live(case, ownership.connection.client)
+        ):
+            return False
+        if case.record.epoch > ownership.epoch:
+            # A replica may tell of it before the owner does.
+            for name in dict.fromkeys((ownership.owner, sender.gateway)):
+                self._announcer.tell(name, ownership.client)
+            return False
+        return self._conflicts.meet(case, rival, now_ns=now_ns)
+
+    def _succeeded(self, client: ClientId, owner: Rival) -> None:
+        """Somebody says that it owns a client, which may have been ours."""
+        self._replicator.succeeded(client, owner.gateway)
+        self._removals.succeeded(client, owner)

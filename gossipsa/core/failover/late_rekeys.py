@@ -1,0 +1,154 @@
+"""Recovers a client of a service address whose former owner answered an IKE_SA rekey after the takeover.
+
+A stalled gateway resumes with the client's rekey request in its receive queue, and its IKE daemon answers it.
+If the client accepts that answer, it has an IKE_SA that only the former owner knows. The new owner still
+forwards its ESP packets, but cannot exchange IKE messages with it.
+
+Without a service address the former owner reclaims the client itself (conflict.py). With one it cannot,
+because the address has moved. But it still replicates its record to the new owner, which therefore sends a
+request on the new IKE_SA. If the client answers, the new owner reinstalls it from that record. If the client
+does not answer, nothing changes.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.failover.case import Attempt, Case
+from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.installing import message_ids_for
+from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.redirect import Redirect, with_endpoints
+from gossipsa.core.failover.states import Event
+from gossipsa.core.model.effects import RemoveClient
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.errors import CallerError
+from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
+
+
+class _Probe(msgspec.Struct):
+    """A request on an IKE_SA that the client may have."""
+
+    record: ClientRecord
+    """The former owner's record, which has that IKE_SA."""
+    redirect: Redirect
+
+
+class LateRekeys(Part):
+    """Probes the IKE_SAs that former owners negotiated late, at most one for each owned client."""
+
+    def __init__(self, shared: Shared, *, numbers: TakerNumbers) -> None:
+        super().__init__(shared)
+        self._numbers = numbers
+        self._probes: dict[ClientId, _Probe] = {}
+        self._clients: dict[IkeSpis, ClientId] = {}
+        """The probed client, by the IKE_SA of its probe."""
+        self._deadlines.on(Due.LATE_REKEY, self._send)
+
+    def hear_of_record(self, case: Case, record: ClientRecord, *, now_ns: int) -> None:
+        """Starts a probe if a record of a lower epoch has a successor of an owned client's IKE_SA."""
+        local, spis = case.ike_sa.local, record.state.ike_sa.spis
+        if not _has_unknown_successor(case.record.state, record.state):
+            return
+        if not self._told_addresses.is_address_here(local.address):
+            return
+        probe = self._probes.get(case.client)
+        if probe is not None and probe.redirect.spis == spis:
+            probe.record = record
+        elif probe is None and spis not in self._clients:
+            try:
+                redirect = Redirect(
+                    with_endpoints(record.state, local=local, remote=case.remote),
+                    local=local,
+                    settings=self._settings,
+                    entropy=self._entropy,
+                    message_ids=message_ids_for(record, is_living=False),
+                    is_at_local=True,
+                    paths=self._told_addresses.paths_from(local.address),
+                )
+            except CallerError as error:
+                self._outbox.report("record-unusable", client=case.client, detail=str(error))
+                return
+            self._probes[case.client] = _Probe(record, redirect)
+            self._clients[spis] = case.client
+            self._send(case, now_ns)
+
+    def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """Sends the probe that was waiting for the path test to this IKE_SA's client, if there is one."""
+        if (case := self._cases.ours(self._clients.get(spis))) is not None:
+            self._send(case, now_ns)
+
+    def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
+        """Reinstalls a client if the message is its answer to a probe."""
+        case = self._cases.ours(self._clients.get(spis))
+        if case is None or not self._probes[case.client].redirect.hear(data):
+            return
+        probe = self._end(case)
+        if case.in_takeover is None:
+            # mark: reinstalled-after-late-rekey
+            self._reinstall(case, probe, now_ns)
+
+    def _send(self, case: Case, now_ns: int) -> None:
+        if case.client not in self._probes:
+            return
+        redirect = self._probes[case.client].redirect
+        if case.is_ours:
+            redirect.remote = case.remote
+        sending = redirect.next_sending() if case.is_ours else None
+        if sending is None:
+            self._end(case)
+            return
+        requests, wait_ns = sending
+        for effect in redirect.as_effects(requests):
+            self._outbox.do(effect)
+        self._deadlines.set(Due.LATE_REKEY, case, now_ns + wait_ns)
+
+    def _end(self, case: Case) -> _Probe:
+        probe = self._probes.pop(case.client)
+        del self._clients[probe.redirect.spis]
+        self._deadlines.cancel(Due.LATE_REKEY, case)
+        return probe
+
+    def _reinstall(self, case: Case, probe: _Probe, now_ns: int) -> None:
+        """Takes the client over from ourselves, with the former owner's SAs.
+
+        Giving up ownership burns our lanes, so the CHILD_SAs are rekeyed before any ESP is sent. As in a
+        planned move there is no claim: the former owner would refuse it.
+        """
+        redirect = probe.redirect
+        self._outbox.report(
+            "client-ahead",
+            client=case.client,
+            gateway=probe.record.owner,
+            detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
+        )
+        ours = self._cases.disown(case, is_released=True)
+        self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
+        self._store.put(RecordCopy(record=_with_sas_of(ours, probe)))
+        record = self._store.get(ours.client)
+        assert record is not None
+        attempt = Attempt.after_late_rekey(record, redirect)
+        self._numbers.choose(attempt, record)
+        self._cases.begin_takeover(ours.client, attempt, now_ns=now_ns)
+        self._cases.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
+
+
+def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:
+    """True if both states are of one connection, and we never had the current IKE_SA of `theirs`."""
+    return theirs.shares_ike_sa(ours) and all(each.spis != theirs.ike_sa.spis for each in ours.ike_sas)
+
+
+def _with_sas_of(ours: ClientRecord, probe: _Probe) -> ClientRecord:
+    """Our record with the SAs of the former owner, and the highest ceilings and counters of the two."""
+    theirs, redirect = probe.record, probe.redirect
+    state = with_endpoints(theirs.state, local=redirect.local, remote=redirect.remote).with_message_ids(
+        initiator=redirect.next_message_id, responder=theirs.state.ike_sa.message_id_responder
+    )
+    merged = msgspec.structs.replace(
+        ours, state=state, keys=theirs.keys, last_redirect=redirect.answered, first_untaken=None
+    )
+    ceilings = {key.outbound_spi: key.ceiling for key in ours.keys}
+    return merged.with_ceilings(ceilings).with_counters(theirs.counters)

@@ -1,0 +1,324 @@
+"""Sequence numbers: whose they are after a takeover, how owners go on, and the rekeys that end it.
+
+`TakerNumbers`: nobody else uses the epoch and the numbers of a taker, whoever takes the client besides. They
+lie above all that anybody may have sent, as a client drops lower ones as replays. What another holder claimed
+counts only until it ends its claim: the client did not answer it, and it sent nothing. So holders that try a
+client in turns, for as long as it sleeps, use the same numbers again and again.
+
+`RaisedCeilings`: rule R3 at an owner, a number may be used only once every replica knows the ceiling above
+it. A kernel's packet limit keeps an outbound SA below its ceiling. To go on, the ceiling is raised in the
+record first, and the kernel is told when the replicas have acknowledged it.
+
+`PacedRekeys`: those of the CHILD_SAs of clients that were taken over, one after the other (rule R8). A rekey
+gives a fresh number space with all lanes at the new owner, ends what an attacker could replay, and makes IVs
+disjoint whatever the cipher's implementation does with them. It is due as well when a replica is left without
+lanes, which could not take the client over.
+
+A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
+gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
+not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from gossipsa.core.failover.case import Attempt, Case, OthersClaims
+from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
+from gossipsa.core.model.failover_messages import ClientClaim
+from gossipsa.core.model.inputs import PacketLimitReached
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import ClientId, Epoch, IpAddress
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
+from gossipsa.ipsec.security_association import ends_of
+
+
+class TakerNumbers(Part):
+    """Chooses them from the lanes that the owner granted us."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._ledger = shared.ledger
+
+    def claim_granted(self, claim: ClientClaim, record: ClientRecord) -> None:
+        """Another holder may take a client, and send up to the ceilings that it names.
+
+        Args:
+            record: our copy, before its ceilings are raised to those.
+        """
+        case = self._cases.open(claim.client)
+        claims = case.claims
+        if claims is None or not _explain(claims, record):
+            claims = case.begin_claims(record)
+        claims.add(claim.epoch, {entry.outbound_spi: entry.ceiling for entry in claim.ceilings})
+
+    def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
+        """The client did not answer the claimer, which sent it nothing."""
+        case = self._cases.get(client)
+        if case is not None and case.claims is not None:
+            case.claims.end(epoch)
+
+    def choose(self, attempt: Attempt, record: ClientRecord) -> bool:
+        """An epoch, and sequence numbers; False if a key has none."""
+        attempt.raise_epoch(record.epoch, self._me.boot)
+        attempt.use_numbers(self.free_ranges(record))
+        if len(attempt.ranges) < len(record.keys):
+            if not record.is_brought:
+                self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
+            return False
+        return True
+
+    def suffice(self, attempt: Attempt, record: ClientRecord) -> bool:
+        """True if there are numbers for every key, or new keys come before anything is sent.
+
+        A client may rekey while it is in the queue. With its owner's consent others are chosen then.
+        """
+        if not attempt.consented:
+            return True
+        if attempt.ranges.keys() != {key.outbound_spi for key in record.keys}:
+            attempt.use_numbers(self.free_ranges(record))
+        return len(attempt.ranges) == len(record.keys)
+
+    def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
+        """Numbers in our lanes, above all that anybody sent, by outbound SPI. Some keys may have none."""
+        ranges = {}
+        case = self._cases.get(record.client)
+        if case is not None and case.claims is not None and not _explain(case.claims, record):
+            case.forget_claims()
+        claims = case.claims if case is not None else None
+        for key in record.keys:
+            counters = record.counters_of(key.outbound_spi)
+            ceiling = key.ceiling if claims is None else _ceiling_by(claims, key.outbound_spi)
+            above = max(ceiling, counters.sent if counters else 0)
+            book = self._ledger.book((record.client, key.outbound_spi, key.creator))
+            numbers = book.first_range(above)
+            if numbers is not None:
+                ranges[key.outbound_spi] = numbers
+        return ranges
+
+
+def _explain(claims: OthersClaims, record: ClientRecord) -> bool:
+    """False if the record has ceilings that come from no claim."""
+    return claims.epoch == record.epoch and all(
+        key.ceiling <= max(claims.known.get(key.outbound_spi, 0), claims.raised.get(key.outbound_spi, 0))
+        for key in record.keys
+    )
+
+
+def _ceiling_by(claims: OthersClaims, outbound_spi: int) -> int:
+    """The highest number that may have been sent."""
+    claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in claims.open.values())
+    return max(claims.known.get(outbound_spi, 0), *claimed, 0)
+
+
+_RAISE_WAIT_NS = 1_000_000_000
+
+
+class RaisedCeilings(Part):
+    """Outbound SAs of owned clients whose higher ceilings are on their way to the replicas."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._ledger = shared.ledger
+        self._deadlines.on(Due.CEILING, self.use_known)
+
+    def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
+        """The kernel comes near its limit, or has stopped there: a new key is the way out."""
+        case = self._owner_of(event.outbound_spi, event.destination)
+        if case is None:
+            return
+        record = case.record
+        self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
+        self._outbox.do(RekeyChild(client=record.client, state=record.state, outbound_spi=event.outbound_spi))
+        ceiling = record.ceiling_of(event.outbound_spi)
+        if ceiling >= SHARED_FIRST and not event.hard:
+            self._go_above(case, event.outbound_spi, ceiling, now_ns)
+
+    def go_above_target(self, case: Case, *, now_ns: int) -> None:
+        """Above all numbers that the target of a planned move may have used: a range in its first lanes."""
+        record = case.record
+        for key in record.keys:
+            above = max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS
+            # mark: lane-exhausted-on-return
+            if not self._go_above(case, key.outbound_spi, above, now_ns):
+                # The client may not take lower numbers any more: only a new key has numbers for us.
+                self._outbox.do(
+                    RekeyChild(client=record.client, state=record.state, outbound_spi=key.outbound_spi)
+                )
+
+    def use_known(self, case: Case, now_ns: int) -> None:
+        """Uses raised ceilings that every replica knows; one that does not answer is not awaited for ever."""
+        raising = case.installed.raising
+        if not raising:
+            return
+        is_known = len(case.owned.acknowledged_by()) == len(case.owned.copies)
+        for spi, (numbers, due_ns) in tuple(raising.items()):
+            if is_known or now_ns >= due_ns:
+                case.installed.ceiling_raised(spi)
+                self._move_numbers(case.record, spi, numbers)
+        if raising:
+            self._deadlines.set(Due.CEILING, case, min(due_ns for _, due_ns in raising.values()))
+        else:
+            self._deadlines.cancel(Due.CEILING, case)
+
+    def _go_above(self, case: Case, outbound_spi: int, above: int, now_ns: int) -> bool:
+        """Lets an outbound SA go on in lanes of ours above a number, once every replica knows (rule J2);
+        False if there are none."""
+        record, raising = case.record, case.installed.raising or {}
+        if outbound_spi in raising:
+            return True
+        key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
+        book = self._ledger.book((record.client, key.outbound_spi, key.creator))
+        numbers = book.first_range(above)
+        if numbers is None:
+            self._outbox.report("no-lane", client=record.client)
+            return False
+        self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
+        case.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
+        self._cases.note_changed(case)
+        return True
+
+    def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
+        children = record.state.children
+        child = next((child for child in children if child.outbound_spi == outbound_spi), None)
+        # mark: removed-key-skipped
+        if child is None:
+            return
+        self._outbox.do(
+            MoveNumbers(
+                client=record.client,
+                state=record.state,
+                numbers=OutboundNumbers(
+                    outbound_spi=outbound_spi,
+                    inbound_spi=child.inbound_spi,
+                    sent=numbers.first - 1,
+                    packet_limit=numbers.last,
+                    received=0,
+                    window_bitmap=(),
+                ),
+            )
+        )
+
+    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> Case | None:
+        for case in self._cases.all_ours():
+            state = case.record.state
+            if any(
+                child.outbound_spi == outbound_spi and ends_of(child, state.ike_sa)[1] == destination
+                for child in state.children
+            ):
+                return case
+        return None
+
+
+_QUESTIONS_NS = 60_000_000_000
+"""So long clients have to repeat what they asked their former gateway: only that IKE_SA has the answer."""
+REKEY_REQUESTS_MAX = 3
+"""For one key. A request can be lost, so one is not enough."""
+REKEY_OVERDUE_NS = 60_000_000_000
+
+
+class PacedRekeys(Part):
+    """Clients whose SAs are due for a rekey, in the order in which they were taken over."""
+
+    def __init__(self, shared: Shared) -> None:
+        super().__init__(shared)
+        self._waiting: dict[ClientId, int] = {}
+        """When each is due, the first one first."""
+        self._next_ns = 0
+        self._requested: deque[tuple[int, ClientId, int]] = deque()
+        """First requests, the oldest first: when each is overdue, its client, and the key's outbound SPI."""
+        self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
+
+    def schedule(self, client: ClientId, *, now_ns: int) -> None:
+        if self._settings.rekey_after_takeover:
+            self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
+
+    def replace_keys(self, case: Case, *, now_ns: int) -> None:
+        """The IKE daemon has a client from its record, and is to replace the keys that others had.
+
+        One before it may have died over that. Keys without which nothing can be sent come first.
+        """
+        case.installed.count_rekey_requests({})
+        for outbound_spi in sorted(case.installed.unusable):
+            self._outbox.do(
+                RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
+            )
+        if self._replicator.keys_to_replace(case.record):
+            self.schedule(case.client, now_ns=now_ns)
+
+    def cancel(self, client: ClientId) -> None:
+        """Nothing is to be asked of the client now."""
+        self._waiting.pop(client, None)
+
+    def tick(self, *, now_ns: int) -> None:
+        """Asks for the rekeys of at most one client."""
+        self._report_overdue(now_ns)
+        if not self._waiting:
+            return
+        client, due_ns = next(iter(self._waiting.items()))
+        if now_ns < max(self._next_ns, due_ns):
+            return
+        del self._waiting[client]
+        self._next_ns = now_ns + self._settings.rekey_interval_ns
+        case = self._cases.ours(client)
+        if case is None:
+            return
+        self._request(case, now_ns)
+        if _has_old_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
+
+    def next_deadline_ns(self) -> int | None:
+        return earliest(
+            max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None,
+            self._requested[0][0] if self._requested else None,
+        )
+
+    def _request(self, case: Case, now_ns: int) -> None:
+        before = case.installed.rekeys_asked or {}
+        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(case.record)}
+        case.installed.count_rekey_requests(asked)
+        if refuses_child_rekeys(case.ike_sa):
+            if asked.keys() - before.keys():
+                detail = (
+                    "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
+                    "keys until it starts a rekey itself"
+                )
+                self._outbox.report("rekey-skipped", client=case.client, detail=detail)
+            return
+        for spi, times in asked.items():
+            if times == 1:
+                self._requested.append((now_ns + REKEY_OVERDUE_NS, case.client, spi))
+            if times <= REKEY_REQUESTS_MAX:
+                self._outbox.do(RekeyChild(client=case.client, state=case.record.state, outbound_spi=spi))
+
+    def _report_overdue(self, now_ns: int) -> None:
+        while self._requested and self._requested[0][0] <= now_ns:
+            _, client, spi = self._requested.popleft()
+            case = self._cases.ours(client)
+            if case is None or spi not in (case.installed.rekeys_asked or ()):
+                continue
+            if any(key.outbound_spi == spi for key in case.record.keys):
+                detail = (
+                    f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
+                    f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
+                )
+                self._outbox.report("rekey-overdue", client=client, detail=detail)
+
+    def _replace_ike_sa(self, case: Case, now_ns: int) -> None:
+        if not _has_old_ike_sa(case):
+            return
+        if case.has_question:
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
+        else:
+            self._outbox.do(RekeyIkeSa(client=case.client, state=case.record.state))
+
+
+def _has_old_ike_sa(case: Case) -> bool:
+    """True for the one that a client had when it came by its ticket: that has passed in the open, and others
+    can open it."""
+    taken = case.whereabouts.taken
+    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == case.ike_sa.spis

@@ -1,0 +1,205 @@
+"""Which clients are moved by plan.
+
+All of a gateway that is being drained, those whose home is back, and single ones because somebody wishes it.
+An operator rehearses a takeover with that; then the gateway that gave the client away wants it back.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import islice
+
+from gossipsa.core.failover.handovers import Handovers
+from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import ClientId, GatewayName, Holder
+
+_MS = 1_000_000
+_DRAIN_INTERVAL_NS = 200 * _MS
+_SEARCH_INTERVAL_NS = 1_000 * _MS
+_SEARCH_STEP_NS = 100 * _MS
+_SEARCHED_AT_ONCE = 256
+_SHARING = 6
+LOOKED_AT_AT_ONCE = 1_024
+"""Some 3 ms of work: of very many clients, those that cannot be moved now are looked at again and again."""
+
+
+_WISH_INTERVAL_NS = 200 * _MS
+_WISH_PATIENCE_NS = 20_000 * _MS
+"""So long a gateway may take to get a copy."""
+_WISHES_MAX = 64
+
+
+class MoveClient(Input, frozen=True):
+    """An own client is to go to another gateway."""
+
+    client: ClientId
+    to: GatewayName | None = None
+    """None: to the one that would take it over."""
+
+
+class PlannedMoves(Part):
+    """Begins handovers, a few at a time, as long as there is reason to."""
+
+    def __init__(self, shared: Shared, *, handovers: Handovers) -> None:
+        super().__init__(shared)
+        self._handovers = handovers
+        self._is_draining = False
+        self._is_empty = False
+        self._looked_at = 0
+        """How many of our clients a drain has looked at since it last began with the first one."""
+        self._back_since_ns: dict[GatewayName, int] = {}
+        self._returning: deque[ClientId] = deque()
+        self._unsearched: deque[ClientId] = deque()
+        self._due_ns: int | None = None
+        self._wishes: dict[ClientId, tuple[GatewayName | None, int]] = {}
+        """Where to, and until when it is tried."""
+        self._wishes_due_ns = 0
+
+    def drain(self, *, draining: bool, now_ns: int) -> None:
+        """Empties this gateway from now on, or no longer."""
+        self._is_draining = draining
+        self._is_empty = False
+        self._returning.clear()
+        self._due_ns = now_ns
+        if not draining:
+            self._handovers.cancel_waiting(now_ns=now_ns)
+            self._replicator.dismiss_guests()
+
+    def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
+        """It came, came back, or was thought dead: its stability counts from here."""
+        self._back_since_ns[name] = now_ns
+        if self._settings.return_after_ns and self._due_ns is None:
+            self._due_ns = now_ns
+
+    def gateway_lost(self, name: GatewayName) -> None:
+        self._back_since_ns.pop(name, None)
+
+    def wish(self, event: MoveClient, *, now_ns: int) -> None:
+        """Nothing happens if the client is not ours, or there are too many wishes."""
+        if event.client in self._replicator and len(self._wishes) < _WISHES_MAX:
+            self._wishes[event.client] = (event.to, now_ns + _WISH_PATIENCE_NS)
+            self._wishes_due_ns = now_ns
+
+    def tick(self, *, now_ns: int) -> None:
+        if self._due_ns is not None and now_ns >= self._due_ns:
+            self._due_ns = None
+            if self._is_draining:
+                self._drain(now_ns)
+            elif self._settings.return_after_ns:
+                self._return(now_ns)
+        if self._wishes and now_ns >= self._wishes_due_ns:
+            self._wishes_due_ns = now_ns + _WISH_INTERVAL_NS
+            self._grant_wishes(now_ns)
+
+    def next_deadline_ns(self) -> int | None:
+        return earliest(self._due_ns, self._wishes_due_ns if self._wishes else None)
+
+    def _drain(self, now_ns: int) -> None:
+        self._due_ns = now_ns + _DRAIN_INTERVAL_NS
+        if not len(self._replicator) and not len(self._handovers):
+            if not self._is_empty:
+                self._outbox.report("drained")
+            self._is_empty = True
+            return
+        # Clients may still connect: whoever sends them here is to be told by the operator.
+        self._is_empty = False
+        room = 2 * self._settings.moves_at_once_max - len(self._handovers)
+        first = self._looked_at if self._looked_at < len(self._replicator) else 0
+        self._looked_at = first + LOOKED_AT_AT_ONCE
+        for owned in islice(self._replicator.owned(), first, self._looked_at):
+            if room <= 0:
+                # The others are next.
+                self._looked_at = first
+                break
+            client = owned.record.client
+            if self._told_addresses.moves_with_address(owned.record):
+                continue
+            if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
+                target = self._next_taker(owned)
+                if target is not None:
+                    self._handovers.begin(client, target, now_ns=now_ns)
+                    room -= 1
+                elif not self._replicator.keeps_copies:
+                    # There is one for as long as it takes to move the client.
+                    self._invite_one(client)
+                    room -= 1
+
+    def _invite_one(self, client: ClientId) -> None:
+        """One of the nearest gateways: they share the clients."""
+        holders = [self._peers.holder(name) for name in self._peers.live() if name != self._me.gateway]
+        fit = [holder for holder in holders if holder is not None and self._is_fit(holder)]
+        nearest = sorted(fit, key=lambda holder: self._peers.round_trip_ns(holder.gateway))[:_SHARING]
+        if nearest:
+            self._replicator.invite(client, nearest[client[0] % len(nearest)])
+
+    def _next_taker(self, owned: OwnedRecord) -> Holder | None:
+        """The replica that would take over first if we died, of those that could with what they have."""
+        takers = owned.takers()
+        return next(
+            (holder for holder in owned.record.replicas if holder in takers and self._is_fit(holder)), None
+        )
+
+    def _is_fit(self, holder: Holder) -> bool:
+        return self._peers.takes_clients(holder.gateway) and self._peers.holder(holder.gateway) == holder
+
+    def _return(self, now_ns: int) -> None:
+        """One client, if there is one whose home is well."""
+        if not self._returning:
+            self._search(now_ns)
+        if not self._returning:
+            self._due_ns = now_ns + (_SEARCH_STEP_NS if self._unsearched else _SEARCH_INTERVAL_NS)
+            return
+        self._due_ns = now_ns + self._settings.return_interval_ns
+        client = self._returning.popleft()
+        owned = self._replicator.get(client)
+        home = self._home_of(owned.record, now_ns) if owned is not None else None
+        if owned is None or home is None or not self._handovers.may_try(client, now_ns=now_ns):
+            return
+        if not self._move(owned, home, now_ns) and home not in owned.refusals:
+            self._returning.append(client)
+
+    def _search(self, now_ns: int) -> None:
+        """Looks at the next few of those that are away."""
+        if not self._unsearched:
+            self._unsearched.extend(record.client for record in self._replicator.away())
+        for _ in range(min(_SEARCHED_AT_ONCE, len(self._unsearched))):
+            client = self._unsearched.popleft()
+            owned = self._replicator.get(client)
+            has_home = owned is not None and self._home_of(owned.record, now_ns) is not None
+            if has_home and self._handovers.may_try(client, now_ns=now_ns):
+                self._returning.append(client)
+
+    def _home_of(self, record: ClientRecord, now_ns: int) -> Holder | None:
+        """The client's home, if that is another gateway and has been well for long enough, and the client
+        does not return with its address."""
+        name = record.home
+        since_ns = self._back_since_ns.get(name)
+        if since_ns is None or name == self._me.gateway or self._told_addresses.moves_with_address(record):
+            return None
+        if not self._peers.takes_clients(name):
+            self._back_since_ns[name] = now_ns
+            return None
+        return self._peers.holder(name) if now_ns - since_ns >= self._settings.return_after_ns else None
+
+    def _grant_wishes(self, now_ns: int) -> None:
+        for client, (to, until_ns) in tuple(self._wishes.items()):
+            owned = self._replicator.get(client)
+            if owned is not None and now_ns < until_ns:
+                target = self._next_taker(owned) if to is None else self._peers.holder(to)
+                if target is None or not self._is_fit(target) or not self._move(owned, target, now_ns):
+                    continue
+            del self._wishes[client]
+
+    def _move(self, owned: OwnedRecord, to: Holder, now_ns: int) -> bool:
+        """Begins with a client. False if the other gateway is to get a copy first, or refuses the client."""
+        client = owned.record.client
+        if to in owned.takers():
+            return self._handovers.begin(client, to, now_ns=now_ns)
+        if to not in owned.refusals:
+            # As a replica more.
+            self._replicator.invite(client, to)
+        return False

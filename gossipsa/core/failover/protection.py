@@ -1,0 +1,91 @@
+"""Obstacles to a failover that lie with the owner or the client's network, so that no replica can see them.
+
+They only change what is reported. Copies are still made, and a takeover or a switchover is still tried: a
+NAT may let the redirect in after all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from gossipsa.core.failover.open_doors import OpenDoors
+from gossipsa.core.failover.told_addresses import ToldAddresses
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import Verdict
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.ikev2.nat_detection import NatCondition
+
+_BEHIND_NAT = Obstacle.BEHIND_NAT.because(
+    "the client's NAT will probably drop a redirect from another gateway; connect the client to a service "
+    "address, or run the client agent (docs/planning.md)"
+)
+
+
+class Protection:
+    """Judges clients by what only this gateway knows.
+
+    Args:
+        first_standby: the gateway that would get a service address if this one died.
+
+    Attributes:
+        ike_daemon_obstacle: why no client of our IKE daemon can fail over; empty if they can.
+    """
+
+    def __init__(
+        self,
+        *,
+        addresses: ToldAddresses,
+        doors: OpenDoors,
+        first_standby: Callable[[IpAddress], GatewayName | None],
+    ) -> None:
+        self._first_standby = first_standby
+        self._addresses = addresses
+        self._doors = doors
+        self.ike_daemon_obstacle = ""
+
+    def nat_of(self, owned: OwnedRecord) -> str:
+        """`ClientStatus.nat` of an own client."""
+        record = owned.record
+        if not _is_behind_nat(record) or self._addresses.moves_with_address(record):
+            return ""
+        return "open" if self._doors.is_kept_open(record.client) else "closed"
+
+    def obstacle(self, owned: OwnedRecord) -> str:
+        """Why an own client is unprotected even if a standby has a usable copy; empty if it is not."""
+        if self.ike_daemon_obstacle:
+            return self.ike_daemon_obstacle
+        address = owned.record.state.ike_sa.local.address
+        if self._addresses.is_unknown(address):
+            return Obstacle.UNKNOWN_ADDRESS.because(
+                f"the client is connected to {address}, which gossipsa neither probes nor moves; make it a "
+                "service address if it floats (keepalived), or else add it to `[ike] addresses`"
+            )
+        standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
+        able = [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
+        if standby is not None and able and standby not in able:
+            return Obstacle.BEHIND_NAT.because(
+                f"only {standby}, which would get {address}, can reach the client through its NAT, but "
+                f"{standby} has no usable copy; `gossipsa explain` shows why"
+            )
+        return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
+
+    @staticmethod
+    def hear_verdict(owned: OwnedRecord | None, sender: Holder, verdict: Verdict) -> None:
+        """Note whether a replica has checked its copy of an own client."""
+        if owned is not None and owned.record.epoch == verdict.epoch and sender in owned.copies:
+            owned.copies[sender].is_unchecked = verdict.is_unchecked
+
+    def obstacle_of_copy(self, record: ClientRecord) -> str:
+        """Why this replica's redirect would not reach another gateway's client; empty if it would."""
+        is_reached = (
+            not _is_behind_nat(record)
+            or self._addresses.is_service_address(record.state.ike_sa.local.address)
+            or self._doors.has_any(record.client)
+        )
+        return "" if is_reached else _BEHIND_NAT
+
+
+def _is_behind_nat(record: ClientRecord) -> bool:
+    return bool(record.state.ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT)

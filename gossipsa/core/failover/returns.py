@@ -1,0 +1,111 @@
+"""Another gateway has begun anew: it gets back the records of all clients that it may serve still."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from gossipsa.core.failover.part import Part
+from gossipsa.core.failover.redirect import with_endpoints
+from gossipsa.core.failover.states import PAST_CLAIM
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import ReturnRecords, in_parts
+from gossipsa.core.model.shards import SHARD_COUNT
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.recall import RETURNED_UNASKED_MIN
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
+
+_RETURN_RECORDS_MAX = 64
+_RETURNED_AT_ONCE = 256
+"""Some 8 ms of work, and 150 kB for the stream to the gateway that asks."""
+_LOOKED_AT_AT_ONCE = 8_192
+
+
+class Returns(Part):
+    """The other side of adoption.py."""
+
+    def gateway_started(self, name: GatewayName, *, live: int) -> None:
+        """A gateway is there that was not, or not in this boot: one of so many live ones.
+
+        It is given the first part of what there is, and asks for the others.
+        """
+        owner = self._peers.holder(name)
+        if owner is None or live < RETURNED_UNASKED_MIN or not (len(self._store) or len(self._replicator)):
+            return
+        records: list[ClientRecord] = []
+        shard = 0
+        while not records and shard < SHARD_COUNT:
+            # Most have nothing of it, and say so to nobody.
+            records, shard = self._part_for(owner, shard)
+        if records:
+            self._return(name, records, following=shard)
+
+    def hear_recall(self, sender: Holder, shard: int) -> None:
+        """An owner that started anew asks for its records, from a shard on."""
+        records, following = self._part_for(sender, shard)
+        self._return(sender.gateway, records, following=following)
+
+    def _part_for(self, owner: Holder, shard: int) -> tuple[list[ClientRecord], int]:
+        """What is here, from a shard on, of clients that a gateway may serve: they are its own, or were.
+
+        Returns:
+            Not much more than are returned at once, and the shard to go on with: SHARD_COUNT for none.
+        """
+        records: list[ClientRecord] = []
+        looked_at = 0
+        for each in sorted({*self._store.shards_of(owner.gateway), *self._replicator.shards()}):
+            if each < shard:
+                continue
+            if len(records) >= _RETURNED_AT_ONCE or looked_at >= _LOOKED_AT_AT_ONCE:
+                return records, each
+            kept = self._store.clients_of_shard(owner.gateway, each)
+            owned = self._replicator.owned_in(each)
+            looked_at += len(kept) + len(owned)
+            records += self._kept_for(owner, kept)
+            records += self._taken_from(owner.gateway, owned)
+        return records, SHARD_COUNT
+
+    def _return(self, name: GatewayName, records: list[ClientRecord], *, following: int = 0) -> None:
+        parts = tuple(in_parts(records, _RETURN_RECORDS_MAX)) or ((),)
+        for part in parts:
+            self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
+
+    def _kept_for(self, owner: Holder, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
+        """Its records here, but for those of its present boot: those it has itself. Nor those of
+        takeovers that have touched the client."""
+        for client in clients:
+            kept = self._store.peek(client)
+            case = self._cases.being_taken(client)
+            if (
+                kept is not None
+                and kept.epoch.boot != owner.boot
+                and (case is None or case.state not in PAST_CLAIM)
+            ):
+                yield kept.unpack()
+
+    def _taken_from(self, name: GatewayName, clients: Iterable[OwnedRecord]) -> Iterator[ClientRecord]:
+        """What was taken from it, by us or by one before us: its kernel and IKE daemon may have the client
+        still, and nobody else tells it. It adopts the client or releases it; our epoch, or the client's word,
+        ends what it adopts."""
+        for owned in clients:
+            case = self._cases.ours(owned.record.client) if name in owned.record.former_owners else None
+            if case is not None:
+                yield self._as_served_by(name, case.whereabouts.taken or case.record)
+
+    def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:
+        """What a gateway that owned a client before others did may have of it still.
+
+        The epoch is the lowest: adopted above that of the record, an idle client could be won back, by a tie
+        of the counters, by the gateway that it left.
+        """
+        known = record.state.ike_sa.local
+        own = (each for each in self._peers.ike_addresses(name) if each.version == known.address.version)
+        local = Endpoint(next(own, known.address), known.port)
+        return msgspec.structs.replace(
+            record,
+            owner=name,
+            epoch=Epoch(0, record.epoch.boot),
+            state=with_endpoints(record.state, local=local, remote=record.state.ike_sa.remote),
+            last_redirect=None,
+        )

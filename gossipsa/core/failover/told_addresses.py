@@ -1,0 +1,205 @@
+"""Where a client is served, and which addresses it is told.
+
+A client that connected to a service address is served there, wherever that is by now (see `addresses`);
+others come to the taker's own address.
+
+A client with MOBIKE that has changed its own network asks at all the addresses that it knows, and stays with
+the first one that answers (RFC 4555 section 3.5). Those that it learnt when it connected are the dead
+gateway's. So whoever calls it tells it all of its own, of both families, and those of the replicas: one of
+them takes over next.
+
+Behind a 1:1 NAT a client is served on the local address, and only ever told public ones.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from gossipsa.core.failover.redirect import Paths
+from gossipsa.core.model.ike_addresses import replace_by_family
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
+from gossipsa.ikev2.nat_detection import is_encapsulated
+
+_ADDRESSES_MAX = 8
+"""strongSwan tells no more itself, and takes 20 notifies in a message."""
+
+
+class Places(Protocol):
+    """Service addresses, as takeovers see them."""
+
+    @property
+    def paths(self) -> Paths:
+        """From those that are here to clients."""
+
+    def is_service_address(self, address: IpAddress) -> bool:
+        """True if it moves with its clients."""
+
+    def is_served_here(self, address: IpAddress) -> bool:
+        """True if it is here, or will be in a moment."""
+
+    def is_served_elsewhere(self, address: IpAddress) -> bool:
+        """True if it is at another gateway that lives, or will be in a moment."""
+
+    def moves_with_clients(self, address: IpAddress) -> bool:
+        """True if it is here, and others can take it."""
+
+    def could_be_here(self, address: IpAddress) -> bool:
+        """True if we would take it with its clients."""
+
+
+class ToldAddresses:
+    """Chooses where clients are served, and what they are told.
+
+    Args:
+        own: our public IKE addresses, until the membership entry has others.
+        translated: the local address of each family that is behind a 1:1 NAT.
+        places: None if no address moves.
+    """
+
+    def __init__(
+        self,
+        *,
+        me: GatewayName,
+        own: tuple[IpAddress, ...],
+        peers: Peers,
+        places: Places | None = None,
+        translated: tuple[IpAddress, ...] = (),
+    ) -> None:
+        self._me = me
+        self._own = own
+        self._translated = translated
+        self._on_host: frozenset[IpAddress] | None = None
+        """None until the driver has listed the host's addresses. The in-memory kernel has no such list."""
+        self._peers = peers
+        self._places = places
+
+    @property
+    def own(self) -> tuple[IpAddress, ...]:
+        """Our public IKE addresses, as the membership entry has them."""
+        return self._peers.ike_addresses(self._me) or self._own
+
+    @property
+    def local(self) -> tuple[IpAddress, ...]:
+        """The host's addresses that `own` lead to."""
+        return replace_by_family(self.own, self._translated)
+
+    def translate_to(self, translated: tuple[IpAddress, ...]) -> bool:
+        """Set the local addresses behind a NAT. Returns True if they changed."""
+        is_new, self._translated = translated != self._translated, translated
+        return is_new
+
+    def host_has(self, addresses: frozenset[IpAddress]) -> bool:
+        """Set the host's addresses. Returns True if that changes which of our IKE addresses are missing."""
+        before = list(map(self.is_missing, self.local))
+        self._on_host = addresses
+        return before != list(map(self.is_missing, self.local))
+
+    def is_missing(self, address: IpAddress) -> bool:
+        """True for one of our local IKE addresses that the host does not have."""
+        if self._on_host is None or address.is_loopback:
+            return False
+        return address not in self._on_host and address in self.local
+
+    def is_unknown(self, address: IpAddress) -> bool:
+        """True if a client's gateway address is neither one of our IKE addresses nor a service address."""
+        return (
+            self._on_host is not None and not self.is_service_address(address) and address not in self.local
+        )
+
+    def as_local(self, address: IpAddress) -> IpAddress:
+        """The local address for one of our public addresses; any other address unchanged."""
+        return replace_by_family((address,), self._translated)[0] if address in self.own else address
+
+    def is_unmoved(self, record: ClientRecord, local: IpAddress) -> bool:
+        """True if the client keeps sending to the same address when it is served on `local`.
+
+        Gateways behind different NATs may have the same private address.
+        """
+        if record.state.ike_sa.local.address != local:
+            return False
+        return local not in self._translated or record.owner == self._me
+
+    def nat_obstacle(self, record: ClientRecord, local: IpAddress) -> str:
+        """Why our NAT keeps a client from being served on `local`; empty if it does not.
+
+        The redirect would make the client detect the NAT and send ESP in UDP, which its SAs do not expect.
+        """
+        if local not in self._translated or is_encapsulated(record.state.ike_sa):
+            return ""
+        if self.is_unmoved(record, local):
+            return ""
+        return Obstacle.NOT_ENCAPSULATED.because(
+            f"this gateway is behind a NAT (local address {local}), and the client does not send ESP in UDP; "
+            "set encap = yes (ipsec.conf: forceencaps=yes) in the connection on the client's gateway"
+        )
+
+    def serving(self, record: ClientRecord, remote: Endpoint) -> IpAddress | None:
+        """Where we serve a client that is at `remote`; None if we have no address of its family."""
+        known = record.state.ike_sa.local.address
+        if self._places is not None and self._places.is_served_here(known):
+            return known
+        return self._own_for(remote)
+
+    def is_service_address(self, address: IpAddress) -> bool:
+        """True if it moves with its clients."""
+        return self._places is not None and self._places.is_service_address(address)
+
+    def is_address_here(self, address: IpAddress) -> bool | None:
+        """Whether an address of clients is here, or will be; None for one that does not move, or is
+        nowhere."""
+        if self._places is None or not self._places.is_service_address(address):
+            return None
+        if self._places.is_served_here(address):
+            return True
+        return False if self._places.is_served_elsewhere(address) else None
+
+    def could_serve(self, record: ClientRecord) -> IpAddress | None:
+        """Where we would serve a client whose gateway lives."""
+        ike_sa = record.state.ike_sa
+        if self._places is not None and self._places.could_be_here(ike_sa.local.address):
+            return ike_sa.local.address
+        return self._own_for(ike_sa.remote)
+
+    def moves_with_address(self, record: ClientRecord) -> bool:
+        """True for a client of ours that need not be moved by itself: its address takes it along."""
+        address = record.state.ike_sa.local.address
+        return self._places is not None and self._places.moves_with_clients(address)
+
+    def paths_from(self, address: IpAddress) -> Paths | None:
+        """What has to be tried before a client is called from an address; None if it leads nowhere else."""
+        if self._places is None or not self._places.is_service_address(address):
+            return None
+        return self._places.paths
+
+    def _own_for(self, remote: Endpoint) -> IpAddress | None:
+        return next((own for own in self.local if own.version == remote.address.version), None)
+
+    def of_takers(self, owned: OwnedRecord) -> tuple[IpAddress, ...]:
+        """From where a client of ours would be called if we died, the likeliest first.
+
+        Nowhere else than from where it is served, if that address moves with it.
+        """
+        record = owned.record
+        if self.is_service_address(record.state.ike_sa.local.address):
+            return ()
+        able = [holder for holder in record.replicas if holder not in owned.refusals]
+        return tuple(address for holder in able for address in self._peers.ike_addresses(holder.gateway))
+
+    def besides(self, address: IpAddress, record: ClientRecord) -> tuple[IpAddress, ...]:
+        """Where a client may find us or its replicas, but for the address that it is called from.
+
+        Nowhere, if that moves with it: at any other one it would be behind.
+        """
+        if self.is_service_address(address):
+            return ()
+        found = dict.fromkeys(self.own)
+        for holder in record.replicas:
+            if holder.gateway != self._me and self._peers.is_live(holder.gateway):
+                found.update(dict.fromkeys(self._peers.ike_addresses(holder.gateway)))
+        public = replace_by_family((address,), self.own)[0] if address in self._translated else address
+        found.pop(public, None)
+        return tuple(found)[:_ADDRESSES_MAX]

@@ -1,0 +1,60 @@
+"""Every message of the mesh. One sealed payload holds one message."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from gossipsa.core.mesh.questions import AnswerGateway, AskGateway
+from gossipsa.core.mesh.renewed_identities import PassIdentities
+from gossipsa.core.model.outbox import StateMessage
+from gossipsa.core.swim.messages import SwimPacket
+from gossipsa.identifiers import IpAddress
+from gossipsa.wire.codec import Decoder, Value
+from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, VERSION_MAX
+
+PROTOCOL_VERSION = 1
+"""In what gateways say of themselves: for ever, as the first release keeps its records with no others. What a
+gateway can read is agreed upon by handshakes, see `wire.levels`."""
+
+
+class Gossip(Value, frozen=True, tag=1):
+    """Carries one packet of the membership protocol (SWIM): probes, acknowledgements and updates."""
+
+    packet: SwimPacket
+
+
+class GatewayMetadata(Value, frozen=True):
+    """The data that a gateway publishes about itself in its membership entry.
+
+    Its site and zone are in its mesh identity.
+    """
+
+    protocol_version: int
+    capacity: int
+    """The gateway's weight as a replica. With 0 it holds no copies."""
+    ike_addresses: tuple[IpAddress, ...]
+    """The addresses of its IKE daemon, to which standbys send liveness probes."""
+    draining: bool = False
+    """True while the gateway is drained. It then accepts no copies and no clients."""
+    records: int = 0
+    """Roughly how many copies it holds. Updated when the number changes by an eighth."""
+
+
+class OfferTrust(Value, frozen=True, tag=40):
+    """Announces the version of the sender's trust list."""
+
+    version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
+
+
+class PassTrust(Value, frozen=True, tag=41):
+    """Sends the trust list to a gateway that has an older version."""
+
+    trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
+
+
+MeshMessage = Gossip | OfferTrust | PassTrust | PassIdentities | AskGateway | AnswerGateway | StateMessage
+
+MESSAGE_DECODER: Decoder[MeshMessage] = Decoder(MeshMessage)
+METADATA_DECODER: Decoder[GatewayMetadata] = Decoder(GatewayMetadata)

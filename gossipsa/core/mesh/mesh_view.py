@@ -1,0 +1,132 @@
+"""The mesh as takeover and placement see it: membership, with what gateways say of themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
+from gossipsa.core.replication.placement import Candidate
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.outputs import Way
+from gossipsa.core.swim.swim import Swim
+from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.wire.codec import MessageDecodeError
+from gossipsa.wire.keyring import Keyring
+from gossipsa.wire.levels import LEVEL
+
+_METADATA_MAX = 2_048
+"""More than there are members at one time."""
+ROUND_TRIP_UNKNOWN_NS = 100_000_000
+"""Taken for a gateway whose round-trip time was never measured, and cannot be estimated."""
+
+
+class MeshView:
+    """Answers `core.peers.Peers` from a Swim, and places from identities."""
+
+    def __init__(self, swim: Swim, keyring: Keyring) -> None:
+        self._swim = swim
+        self._keyring = keyring
+        self._metadata: dict[GatewayName, tuple[bytes, GatewayMetadata | None]] = {}
+        self._level_of: Callable[[GatewayName], int] = lambda _: LEVEL
+
+    def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
+        """Handshakes tell the levels of gateways: they are asked from now on."""
+        self._level_of = level_of
+
+    def level(self, name: GatewayName) -> int:
+        """What its present boot can read (see `wire.levels`); taken for ours until a handshake tells."""
+        return self._level_of(name)
+
+    def is_alive(self, name: GatewayName) -> bool:
+        return self._swim.state(name) is MemberState.ALIVE
+
+    def takes_clients(self, name: GatewayName) -> bool:
+        metadata = self.metadata(name)
+        return (
+            self.is_alive(name) and metadata is not None and metadata.capacity > 0 and not metadata.draining
+        )
+
+    def is_draining(self, name: GatewayName) -> bool:
+        """True if it says that it is being emptied."""
+        metadata = self.metadata(name)
+        return metadata is not None and metadata.draining
+
+    def is_live(self, name: GatewayName) -> bool:
+        return self._swim.is_live(name)
+
+    def has_left(self, name: GatewayName) -> bool:
+        return self._swim.state(name) is MemberState.LEFT
+
+    def live(self) -> tuple[GatewayName, ...]:
+        return tuple(holder.gateway for holder in self._swim.live_holders())
+
+    def round_trip_ns(self, name: GatewayName) -> int:
+        rtt_ns = self._swim.rtt_ns(name)
+        return self._estimate_ns(name) if rtt_ns is None else rtt_ns
+
+    def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
+        metadata = self.metadata(name)
+        return metadata.ike_addresses if metadata else ()
+
+    def holder(self, name: GatewayName) -> Holder | None:
+        place = self._swim.place(name)
+        return None if place is None else Holder(name, place[0])
+
+    def metadata(self, name: GatewayName) -> GatewayMetadata | None:
+        """What a gateway says of itself, also our own; None if it is unknown or unreadable."""
+        metadata = self._swim.metadata_of(name)
+        return None if metadata is None else self._decoded(name, metadata)
+
+    def live_holders(self) -> frozenset[Holder]:
+        return frozenset(self._swim.live_holders())
+
+    def candidates(self) -> tuple[Candidate, ...]:
+        """Gateways that may keep records.
+
+        Records go over streams. One whose stream is closed is left out, unless the streams of all are: then
+        each keeps what it has.
+        """
+        found: list[Candidate] = []
+        out_of_reach: list[Candidate] = []
+        for holder in self._swim.live_holders():
+            name = holder.gateway
+            metadata, identity = self.metadata(name), self._keyring.identity_of(name)
+            if metadata is None:
+                continue
+            is_closed = Way.STREAM in self._swim.closed_ways(name)
+            (out_of_reach if is_closed else found).append(
+                Candidate(
+                    holder=holder,
+                    # Else copies would move just when gateways have most to do.
+                    round_trip_ns=self._swim.path_rtt_ns(name) or self.round_trip_ns(name),
+                    site=identity.site if identity else "",
+                    zone=identity.zone if identity else "",
+                    capacity=metadata.capacity,
+                    records=metadata.records,
+                    draining=metadata.draining,
+                    suspected=is_closed or self._swim.state(name) is MemberState.SUSPECT,
+                )
+            )
+        return tuple(found or out_of_reach)
+
+    def _decoded(self, name: GatewayName, metadata: bytes) -> GatewayMetadata | None:
+        known = self._metadata.get(name)
+        if known is None or known[0] != metadata:
+            if len(self._metadata) >= _METADATA_MAX:
+                # Names may be without number; those of now are decoded again soon enough.
+                self._metadata.clear()
+            # A later release may say it in a way that we cannot read: then it is what it was.
+            before = known[1] if known else None
+            known = self._metadata[name] = (metadata, _decode(metadata) or before)
+        return known[1]
+
+    def _estimate_ns(self, name: GatewayName) -> int:
+        estimate_ns = self._swim.estimate_rtt_ns(self._swim.name, name)
+        return ROUND_TRIP_UNKNOWN_NS if estimate_ns is None else estimate_ns
+
+
+def _decode(metadata: bytes) -> GatewayMetadata | None:
+    try:
+        return METADATA_DECODER.decode(metadata)
+    except MessageDecodeError:
+        return None

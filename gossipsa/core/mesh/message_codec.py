@@ -1,0 +1,80 @@
+"""Messages between gateways of which one may know more than the other: what it does not know is left out."""
+
+from __future__ import annotations
+
+from typing import Annotated, get_args
+
+import msgspec
+from msgspec import Meta
+
+from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER, Gossip, MeshMessage
+from gossipsa.core.swim.messages import MESSAGES_MAX, Message
+from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
+from gossipsa.wire.levels import LEVEL, encode_at, exists_at
+
+
+class _AnyMessage(msgspec.Struct, frozen=True, array_like=True):
+    """All messages begin with the number of their kind."""
+
+    kind: int
+
+
+class _AnyPacket(msgspec.Struct, frozen=True, array_like=True):
+    """A `SwimPacket`, with its messages still encoded."""
+
+    boot: msgspec.Raw
+    messages: Annotated[tuple[msgspec.Raw, ...], Meta(max_length=MESSAGES_MAX)] = ()
+    updates: msgspec.Raw = msgspec.Raw(b"\x90")
+
+
+class _AnyGossip(msgspec.Struct, frozen=True, array_like=True):
+    kind: int
+    packet: _AnyPacket
+
+
+_KIND_DECODER: Decoder[_AnyMessage] = Decoder(_AnyMessage)
+_GOSSIP_DECODER: Decoder[_AnyGossip] = Decoder(_AnyGossip)
+
+
+_GOSSIP_KIND = Gossip.__struct_config__.tag
+_KINDS = frozenset(kind.__struct_config__.tag for kind in get_args(MeshMessage))
+_SWIM_KINDS = frozenset(kind.__struct_config__.tag for kind in get_args(Message))
+
+
+def write_message(message: MeshMessage, level: int) -> bytes:
+    """Encodes a message for a gateway of this level.
+
+    Raises:
+        NotAtLevelError: it cannot be said there.
+    """
+    if level >= LEVEL:
+        return encode(message)
+    if isinstance(message, Gossip):
+        known = tuple(part for part in message.packet.messages if exists_at(type(part), level))
+        message = Gossip(packet=msgspec.structs.replace(message.packet, messages=known))
+    return encode_at(message, level)
+
+
+def read_message(payload: bytes) -> tuple[MeshMessage | None, int]:
+    """Returns the message, without what is unknown in it, and how many unknown messages there were.
+
+    Raises:
+        MessageDecodeError: malformed.
+    """
+    try:
+        return MESSAGE_DECODER.decode(payload), 0
+    except MessageDecodeError:
+        kind = _KIND_DECODER.decode(payload).kind
+        if kind not in _KINDS:
+            return None, 1
+        if kind != _GOSSIP_KIND:
+            raise
+    return _read_gossip(payload)
+
+
+def _read_gossip(payload: bytes) -> tuple[MeshMessage, int]:
+    gossip = _GOSSIP_DECODER.decode(payload)
+    messages = gossip.packet.messages
+    known = tuple(message for message in messages if _KIND_DECODER.decode(message).kind in _SWIM_KINDS)
+    packet = msgspec.structs.replace(gossip.packet, messages=known)
+    return MESSAGE_DECODER.decode(encode(_AnyGossip(gossip.kind, packet))), len(messages) - len(known)

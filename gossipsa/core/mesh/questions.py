@@ -1,0 +1,64 @@
+"""What operators ask of gateways other than their own: the core passes it on, the drivers at both ends know.
+
+Nothing changes at a gateway by being asked, but that a client goes back to the gateway which gave it away. No
+answer has key material in it.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import Input
+from gossipsa.identifiers import U64, GatewayName
+from gossipsa.wire.codec import Value
+
+ANSWER_BYTES_MAX = 512 << 10
+"""Half of what fits into a frame."""
+
+
+class AskGateway(Value, frozen=True, tag=80):
+    """Forwards an operator's query to another gateway. An unknown topic gets a response that says so."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    number: U64
+    """Identifies the query. The response repeats it."""
+    topic: Annotated[str, Meta(max_length=32)]
+    """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
+    `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
+    with `{"home": name, "networks": [prefix, ...]}`."""
+    subject: Annotated[str, Meta(max_length=512)] = ""
+    """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
+    ID in hexadecimal. For `networks`: the name of a home gateway."""
+    since: U64 = 0
+    """For `events`: the number of the last event that the sender already has."""
+
+
+class AnswerGateway(Value, frozen=True, tag=81):
+    """Response to `AskGateway`."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    number: U64
+    answer: Annotated[bytes, Meta(max_length=ANSWER_BYTES_MAX)]
+    """A JSON object, with the fields that docs/reference/json.md describes."""
+
+
+Question = AskGateway | AnswerGateway
+
+
+class SayToGateway(Input, frozen=True):
+    """The driver asks another gateway, or answers it."""
+
+    to: GatewayName
+    message: Question
+
+
+class HeardFromGateway(Effect, frozen=True):
+    """Another gateway asks, or answers. Nothing comes back from this effect itself."""
+
+    sender: GatewayName
+    message: Question

@@ -1,0 +1,155 @@
+"""Identities that the authority issued anew, on their way through a running mesh.
+
+The operator hands them all to one gateway. Whoever learns of some passes them on to a few others, so that
+they travel like any rumour; a gateway that hears of its own speaks under it from then on. One that was away
+is told when it is back: it still shows the former one.
+
+An identity is public, and only the gateway that has its keys can use it: it does not matter who passes it on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from random import Random
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.swim.allowance import SenderAllowances
+from gossipsa.core.swim.member import MemberView
+from gossipsa.identifiers import GatewayName
+from gossipsa.plain_text import plural
+from gossipsa.wire.codec import Value
+from gossipsa.wire.identity import IDENTITY_BYTES_MAX, Identity, IdentityError, decode_identity
+from gossipsa.wire.keyring import PEERS_MAX, Keyring
+
+IDENTITIES_MAX = 64
+"""In one message."""
+
+_NS_PER_S = 1_000_000_000
+_FANOUT = 8
+_TELL_INTERVAL_NS = 3 * _NS_PER_S
+_LOOKS_PER_SECOND = 100
+_SENDERS_MAX = 1_024
+
+
+class PassIdentities(Value, frozen=True, tag=42):
+    """Distributes renewed mesh identities, which may include the receiver's own."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    identities: Annotated[
+        tuple[Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)], ...], Meta(max_length=IDENTITIES_MAX)
+    ]
+    """Each element is an encoded `Identity`."""
+
+
+class IdentitiesGiven(Input, frozen=True):
+    """The operator hands over identities that were issued anew, or an earlier boot was told of them."""
+
+    identities: tuple[bytes, ...]
+
+
+class RememberIdentities(Effect, frozen=True):
+    """Keep these identities over restarts, in place of those kept before."""
+
+    identities: tuple[bytes, ...]
+
+
+class RenewedIdentities:
+    """Takes renewed identities in, and passes them on."""
+
+    def __init__(self, *, keyring: Keyring, random: Random, outbox: Outbox) -> None:
+        self._keyring = keyring
+        self._random = random
+        self._outbox = outbox
+        self._newest: dict[GatewayName, bytes] = {}
+        self._untold: list[bytes] = []
+        self._sends: list[tuple[GatewayName, PassIdentities]] = []
+        self._looks = SenderAllowances(
+            per_second=_LOOKS_PER_SECOND, burst=PEERS_MAX, senders_max=_SENDERS_MAX
+        )
+        self._is_renewed = False
+        self._now_ns = 0
+        self._tell_ns = 0
+
+    def next_deadline_ns(self) -> int | None:
+        """None while nothing is known that others may not know."""
+        if self._untold:
+            return self._now_ns
+        return self._tell_ns if self._newest else None
+
+    def take(self, identities: Sequence[bytes], *, sender: GatewayName | None, now_ns: int) -> None:
+        """Takes in what somebody passes on; `sender` is None for the operator."""
+        known = frozenset(self._newest.values())
+        unknown = [encoded for encoded in identities if encoded not in known]
+        if sender is not None:
+            unknown = unknown[: self._looks.take(sender, len(unknown), now_ns)]
+        news = [encoded for encoded in unknown if self._learn(encoded)]
+        if news:
+            # Of gateways that were expelled nothing is kept.
+            gone = [name for name in self._newest if self._keyring.identity_of(name) is None]
+            for name in gone:
+                del self._newest[name]
+            self._untold += news
+            self._now_ns = now_ns
+            self._outbox.do(RememberIdentities(identities=tuple(self._newest.values())))
+
+    def tick(self, members: Callable[[], Iterable[MemberView]], *, now_ns: int) -> None:
+        """Passes on what is news; and tells gateways that still show the former identity, if it is time."""
+        if not self._untold and (not self._newest or now_ns < self._tell_ns):
+            return
+        live = [member for member in members() if member.state.live]
+        if self._untold:
+            untold, self._untold = self._untold, []
+            parts = [
+                PassIdentities(identities=tuple(untold[start : start + IDENTITIES_MAX]))
+                for start in range(0, len(untold), IDENTITIES_MAX)
+            ]
+            for member in self._random.sample(live, min(_FANOUT, len(live))):
+                self._sends += ((member.name, part) for part in parts)
+        if now_ns >= self._tell_ns:
+            for member in live:
+                newest = self._newest.get(member.name, member.identity)
+                # Many may know of it: some of them tell it.
+                if newest != member.identity and self._random.random() * len(live) < _FANOUT:
+                    self._sends.append((member.name, PassIdentities(identities=(newest,))))
+            self._tell_ns = now_ns + int(_TELL_INTERVAL_NS * (0.5 + self._random.random()))
+
+    def take_sends(self) -> tuple[tuple[GatewayName, PassIdentities], ...]:
+        """Returns, once, what is to be sent."""
+        sends, self._sends = tuple(self._sends), []
+        return sends
+
+    def take_renewed(self) -> bool:
+        """True, once, if our own identity is another one since."""
+        is_renewed, self._is_renewed = self._is_renewed, False
+        return is_renewed
+
+    def _learn(self, encoded: bytes) -> bool:
+        """True if this identity is news to us, and counts."""
+        try:
+            identity = decode_identity(encoded)
+        except IdentityError as error:
+            self._outbox.report("identity-refused", detail=str(error))
+            return False
+        if identity.name == self._keyring.name:
+            is_news = self._keyring.renew(identity)
+            if is_news:
+                self._is_renewed = True
+                self._outbox.report("identity-renewed", detail=_describe(identity))
+        else:
+            before = self._keyring.identity_of(identity.name)
+            self._keyring.meet(encoded)
+            is_news = before != identity == self._keyring.identity_of(identity.name)
+        if is_news:
+            self._newest[identity.name] = encoded
+        return is_news
+
+
+def _describe(identity: Identity) -> str:
+    days = (identity.not_after_s - identity.not_before_s) // 86_400
+    return f"serial {identity.serial.hex()}, valid for {plural(days, 'day')}"

@@ -1,0 +1,195 @@
+"""What takers, holders and owners say to each other about who serves a client."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from gossipsa.core.model.record import ClientRecord, Sequence
+from gossipsa.core.model.replication_messages import CounterUpdate, ListLength, RecordVersion
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.identifiers import U32, U64, Endpoint, Epoch, IpAddress, SentClient, SentName
+from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId
+from gossipsa.wire.codec import Value
+
+
+class CeilingClaim(Value, frozen=True):
+    """The highest sequence number that the claiming standby will send under one key."""
+
+    outbound_spi: U32
+    ceiling: U64
+
+
+class ClientClaim(Value, frozen=True):
+    """The claim for one client."""
+
+    client: SentClient
+    epoch: Epoch
+    """The epoch under which the standby will own the client."""
+    ceilings: Annotated[tuple[CeilingClaim, ...], Meta(max_length=CHILDREN_MAX)]
+
+
+class Claim(Value, frozen=True, tag=6):
+    """Standby to the other replicas: asks for their consent to take these clients over."""
+
+    owner: SentName
+    """The owner that the sender considers dead."""
+    claims: Annotated[tuple[ClientClaim, ...], ListLength]
+
+
+class Verdict(IntEnum):
+    """Answer to the claim of one client."""
+
+    GRANTED = 1
+    """I shall not claim a lower epoch, and know the ceilings."""
+    OWNER_ALIVE = 2
+    """I am the owner, or I hear it: wait."""
+    OUTBID = 3
+    """I know of a higher epoch, or am past the claim myself."""
+
+
+class ClaimAnswer(Value, frozen=True):
+    """The answer to the claim for one client."""
+
+    client: SentClient
+    claimed: Epoch
+    verdict: Verdict
+    known: Epoch
+    """The highest epoch that the sender knows for the client."""
+
+
+class AnswerClaims(Value, frozen=True, tag=7):
+    """Response to `Claim`."""
+
+    answers: Annotated[tuple[ClaimAnswer, ...], ListLength]
+
+
+class EndClaims(Value, frozen=True, tag=8):
+    """Standby to the other replicas: these clients did not answer the redirect, so the next standby may
+    try."""
+
+    versions: Annotated[tuple[RecordVersion, ...], ListLength]
+
+
+class Ownership(Value, frozen=True):
+    """The owner of a client, and the epoch of that ownership."""
+
+    client: SentClient
+    owner: SentName
+    epoch: Epoch
+    obeyed: SentRequest | None = None
+    """`ClientRecord.obeyed`, if known: when the client last confirmed this owner, as an IKE message ID."""
+    connection: RecordVersion | None = None
+    """The owner's record, if that has another client ID because the client reconnected."""
+
+    @classmethod
+    def of(cls, record: ClientRecord) -> Ownership:
+        """As a record has it."""
+        return cls(
+            client=record.client,
+            owner=record.owner,
+            epoch=record.epoch,
+            obeyed=record.obeyed,
+        )
+
+    @classmethod
+    def under_another_id(cls, old: RecordVersion, record: ClientRecord) -> Ownership:
+        """Of a client that the owner of an older record knows by that alone."""
+        return cls(
+            client=old.client,
+            owner=record.owner,
+            epoch=Epoch.above(old.epoch.counter, record.epoch.boot),
+            obeyed=record.obeyed,
+            connection=RecordVersion.of(record),
+        )
+
+
+class AnnounceOwnership(Value, frozen=True, tag=9):
+    """Owner to former owners and rivals: states who owns these clients. Repeated until acknowledged."""
+
+    ownerships: Annotated[tuple[Ownership, ...], ListLength]
+
+
+class AcknowledgeOwnership(Value, frozen=True, tag=10):
+    """Response to `AnnounceOwnership`: the sender has accepted these ownerships."""
+
+    ownerships: Annotated[tuple[Ownership, ...], ListLength]
+
+
+class Offer(Value, frozen=True):
+    """A client to be switched over, and the version of its record that the target must have."""
+
+    client: SentClient
+    epoch: Epoch
+    sequence: Sequence
+
+
+class OfferClients(Value, frozen=True, tag=30):
+    """Owner to replica: asks it to take these clients over in a switchover. Repeated until answered."""
+
+    offers: Annotated[tuple[Offer, ...], ListLength]
+
+
+class OfferOutcome(IntEnum):
+    """What becomes of an offer."""
+
+    ACCEPTED = 1
+    """The client is being installed and told."""
+    REFUSED = 2
+    """Nothing was done."""
+    GAVE_UP = 3
+    """The client did not answer; what was installed is gone. Without an offer, it comes from a taker that
+    leaves the client to an owner that is not dead, or from a gateway that the client speaks to."""
+    SERVING = 4
+    """The client answered, and its traffic passes here: the former owner's SAs are needed no more."""
+    CALLED = 5
+    """Without an offer: a taker told the client to come before it heard that the owner is alive. The client's
+    answer decides; how it ended is said with GAVE_UP or an AnnounceOwnership."""
+
+
+class OfferAnswer(Value, frozen=True):
+    """The state of the switchover of one client."""
+
+    client: SentClient
+    epoch: Epoch
+    """The epoch in the offer."""
+    outcome: OfferOutcome
+    next_message_id: MessageId = 0
+    """With GAVE_UP or CALLED: the message ID that the client expects next from its gateway, if known."""
+    remote: Endpoint | None = None
+    """With GAVE_UP: the client's endpoint, if the sender receives packets from it."""
+
+
+class AnswerOffers(Value, frozen=True, tag=31):
+    """Target to owner: the progress of a switchover. Success is reported with `AnnounceOwnership`."""
+
+    answers: Annotated[tuple[OfferAnswer, ...], ListLength]
+
+
+class CloseWindows(Value, frozen=True, tag=32):
+    """To the owner: the last sequence numbers that the sender received, to update the owner's replay windows.
+    Sent by a former owner, or by a standby that held the service address."""
+
+    updates: Annotated[tuple[CounterUpdate, ...], ListLength]
+
+
+class TellOfCalls(Value, frozen=True, tag=34):
+    """To an owner: an earlier instance of the sender declared the owner dead, and may have redirected its
+    clients."""
+
+
+class HeldAddress(Value, frozen=True):
+    """A virtual IP in use, with a digest of its client's identities."""
+
+    address: IpAddress
+    peer: bytes
+
+
+class HoldAddresses(Value, frozen=True, tag=33):
+    """Owner to the home gateway of moved clients: do not lease these virtual IPs to other clients."""
+
+    held: tuple[HeldAddress, ...]
+    first: bool
+    """True in the first message of a list. The list replaces the sender's previous list."""

@@ -1,0 +1,80 @@
+"""What the parts of the core want done, collected until the composition hands it to the driver."""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.model import address_messages as addresses
+from gossipsa.core.model import failover_messages as takeover
+from gossipsa.core.model import replication_messages as replication
+from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model.effects import Effect, Report
+from gossipsa.identifiers import ClientId, GatewayName
+
+StateMessage = (
+    replication.PutRecords
+    | replication.AmendRecords
+    | replication.AcknowledgeRecords
+    | replication.DropRecords
+    | replication.AcknowledgeDrops
+    | replication.UpdateCounters
+    | replication.AcknowledgeCounters
+    | replication.TellVerdicts
+    | replication.AcknowledgeVerdicts
+    | replication.RecallRecords
+    | replication.ReturnRecords
+    | replication.ReleaseRecords
+    | replication.AuditShards
+    | replication.ShardDifference
+    | replication.AskCells
+    | replication.AskVersions
+    | replication.TellVersions
+    | takeover.Claim
+    | takeover.AnswerClaims
+    | takeover.EndClaims
+    | takeover.AnnounceOwnership
+    | takeover.AcknowledgeOwnership
+    | takeover.OfferClients
+    | takeover.AnswerOffers
+    | takeover.CloseWindows
+    | takeover.HoldAddresses
+    | takeover.TellOfCalls
+    | addresses.TellAddresses
+    | addresses.AskForAddress
+    | addresses.AnswerForAddress
+    | addresses.GiveUpAddress
+    | addresses.PassAddress
+    | tickets.AskForTicketKey
+    | tickets.GiveTicketKey
+    | tickets.TellOfFound
+    | tickets.AcknowledgeFound
+)
+"""Messages about clients and service addresses; they travel over streams."""
+
+
+class Outbox(msgspec.Struct):
+    """Effects for the driver, and messages for other gateways, each in order."""
+
+    effects: list[Effect] = msgspec.field(default_factory=list)
+    messages: list[tuple[GatewayName, StateMessage]] = msgspec.field(default_factory=list)
+    ignored: frozenset[type[Effect]] = frozenset()
+    """Kinds of effects that the driver does not handle."""
+
+    def do(self, effect: Effect) -> None:
+        if type(effect) not in self.ignored:
+            self.effects.append(effect)
+
+    def send(self, to: GatewayName, message: StateMessage) -> None:
+        self.messages.append((to, message))
+
+    def report(
+        self,
+        event: str,
+        *,
+        gateway: GatewayName | None = None,
+        client: ClientId | None = None,
+        detail: str = "",
+        count: int = 1,
+    ) -> None:
+        """Tells the operator. `event` is a fixed word."""
+        self.effects.append(Report(event=event, gateway=gateway, client=client, detail=detail, count=count))

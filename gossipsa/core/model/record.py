@@ -1,0 +1,253 @@
+"""Client records: what a replica must hold to resume a client."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Annotated, ClassVar
+
+import msgspec
+from msgspec import Meta
+
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.identifiers import (
+    BOOT_ID_BYTES,
+    U32,
+    U64,
+    BootId,
+    Epoch,
+    GatewayName,
+    Holder,
+    IpAddress,
+    SentClient,
+    SentName,
+)
+from gossipsa.ipsec.lanes import SHARED_FIRST
+from gossipsa.ipsec.security_association import (
+    CHILDREN_MAX,
+    ChildSa,
+    ClientState,
+    IkeSa,
+    IkeSpis,
+    SaCounters,
+)
+from gossipsa.wire.codec import Value
+
+REPLICAS_MAX = 64
+"""Holders of one record, those about to be dropped included."""
+FORMER_OWNERS_MAX = 8
+"""Names of gateways that a record carries along as takers follow each other."""
+RECORD_PARTS_MAX = 4_096
+"""See `ClientRecord.parts`: 256 CHILD_SAs with a dozen selectors each."""
+PART_BYTES_MAX = 1_024
+"""What a part costs of memory at most."""
+_PARTS_OF_IKE_SA = 4
+_PARTS_OF_CHILD = 8
+_BYTES_A_PART = 512
+SEQUENCE_MAX = 1 << 62
+"""Far above what changes reach."""
+ROUTE_OFFSET_MAX = 1 << 24
+
+_NOBODY = BootId(bytes(BOOT_ID_BYTES))
+
+BROUGHT = 0
+"""Sequence of a record that was made of a client's ticket: any copy of the same epoch is better."""
+
+Sequence = Annotated[int, Meta(ge=0, le=SEQUENCE_MAX)]
+Version = tuple[Epoch, int]
+"""(epoch, sequence): complete, as an epoch has one writer. The higher one wins."""
+
+
+class KeyNumbers(Value, frozen=True):
+    """Which sequence numbers of one outbound ESP key may have been used."""
+
+    outbound_spi: U32
+    creator: Holder
+    """The instance that negotiated the key."""
+    ceiling: U64
+    """No owner in this or an earlier epoch sends a higher sequence number."""
+
+
+class ClientRecord(Value, frozen=True):
+    """The state of one client that its owner replicates."""
+
+    FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
+    HINTS: ClassVar[tuple[str, ...]] = ("route_offset",)
+
+    client: SentClient
+    owner: SentName
+    epoch: Epoch
+    """`epoch.boot` is the owner's instance ID."""
+    sequence: Sequence
+    """Counts changes within the epoch."""
+    state: ClientState
+    keys: Annotated[tuple[KeyNumbers, ...], Meta(max_length=CHILDREN_MAX)]
+    replicas: Annotated[tuple[Holder, ...], Meta(max_length=REPLICAS_MAX)]
+    """The instances that may hold a copy, in the order in which they take over."""
+    counters: Annotated[tuple[SaCounters, ...], Meta(max_length=CHILDREN_MAX)] = ()
+    """The sequence numbers that the owner last read from its kernel."""
+    home: Annotated[GatewayName, Meta(max_length=64)] = GatewayName("")
+    """The gateway to which the client originally connected."""
+    former_owners: Annotated[tuple[SentName, ...], Meta(max_length=FORMER_OWNERS_MAX)] = ()
+    """Previous owners, the latest first. Their IKE daemons may still have the client, so the owner notifies
+    them when they restart."""
+    last_redirect: SentRequest | None = None
+    """The redirect that brought the client to its owner; None if it connected there directly."""
+    first_untaken: SentRequest | None = None
+    """The first request from gossipsa that the client may not have processed, although the owner's IKE daemon
+    has skipped its message ID. None if the client has processed all of them."""
+    found_ike_sa: IkeSpis | None = None
+    """An IKE_SA that was already in use when the owner created this record to replace a lost one."""
+    route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
+    """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
+
+    @property
+    def route_generation(self) -> int:
+        """Rises with each change of owner. Routers prefer the route with the highest generation."""
+        return self.epoch.counter + self.route_offset
+
+    @property
+    def parts(self) -> int:
+        """Values in it, by what they cost of memory at most: what bounds a store of records.
+
+        Counters count with their CHILD_SAs, so that an update of them changes nothing.
+        """
+        parts = len(self.keys) + len(self.replicas) + len(self.former_owners)
+        for ike_sa in self.state.ike_sas:
+            parts += _parts_of_ike_sa(ike_sa)
+        for child in self.state.children:
+            parts += _parts_of_child(child)
+        return parts
+
+    @property
+    def is_sound(self) -> bool:
+        """True if every CHILD_SA has numbers and an IKE_SA that its keys follow from, and none too much."""
+        spis = {key.outbound_spi for key in self.keys}
+        ike_spis = [ike_sa.spis for ike_sa in self.state.ike_sas]
+        return (
+            len(spis) == len(self.keys)
+            and all(
+                child.outbound_spi in spis and child.ike_spis in ike_spis for child in self.state.children
+            )
+            and len(self.counters) <= len(self.state.children)
+            and self.parts <= RECORD_PARTS_MAX
+        )
+
+    @property
+    def obeyed(self) -> SentRequest | None:
+        """How far the client had come when it last obeyed its owner: the message ID after that of the
+        redirect which it answered, or the first one of an IKE_SA that it made with the owner. None if it is
+        not known."""
+        current, last = self.state.ike_sa.spis, self.last_redirect
+        if last is not None and last.spis == current:
+            return SentRequest(spis=current, message_id=last.message_id + 1)
+        if self.found_ike_sa == current:
+            return None
+        return SentRequest(spis=current, message_id=0)
+
+    @property
+    def version(self) -> Version:
+        return (self.epoch, self.sequence)
+
+    @property
+    def is_brought(self) -> bool:
+        """True if the client brought it itself: nobody else need have heard of it."""
+        return self.sequence == BROUGHT
+
+    @property
+    def virtual_addresses(self) -> tuple[IpAddress, ...]:
+        return self.state.ike_sa.virtual_addresses
+
+    def as_brought(self) -> ClientRecord:
+        """As a ticket has it: nobody has numbers of its keys. They are replaced before anything is sent."""
+        creator = Holder(self.owner, _NOBODY)
+        keys = (
+            KeyNumbers(outbound_spi=child.outbound_spi, creator=creator, ceiling=SHARED_FIRST - 1)
+            for child in self.state.children
+        )
+        return msgspec.structs.replace(self, sequence=BROUGHT, keys=tuple(keys), replicas=(), counters=())
+
+    def succeeded_by(self, owner: GatewayName, epoch: Epoch) -> ClientRecord:
+        """The record as its taker owns it."""
+        former = [name for name in dict.fromkeys((self.owner, *self.former_owners)) if name != owner]
+        return msgspec.structs.replace(
+            self, owner=owner, epoch=epoch, sequence=1, former_owners=tuple(former[:FORMER_OWNERS_MAX])
+        )
+
+    def ceiling_of(self, outbound_spi: int) -> int:
+        """The ceiling of a key; 0 for one that is not in the record."""
+        for key in self.keys:
+            if key.outbound_spi == outbound_spi:
+                return key.ceiling
+        return 0
+
+    def with_counters(self, counters: tuple[SaCounters, ...]) -> ClientRecord:
+        """The record with newer counters; a number never goes back."""
+        children = self.state.children
+        if (
+            follows(self.counters, counters)
+            and children
+            and children[-1].outbound_spi == counters[0].outbound_spi
+        ):
+            return msgspec.structs.replace(self, counters=counters)
+        spis = {child.outbound_spi for child in self.state.children}
+        known = {entry.outbound_spi: entry for entry in self.counters if entry.outbound_spi in spis}
+        newer = (entry for entry in counters if entry.outbound_spi in spis)
+        return msgspec.structs.replace(self, counters=newer_counters(known, newer))
+
+    def with_ceilings(self, ceilings: Mapping[int, int]) -> ClientRecord:
+        """The record with higher ceilings, given by outbound SPI; a ceiling never goes down."""
+        keys = [
+            KeyNumbers(outbound_spi=key.outbound_spi, creator=key.creator, ceiling=ceiling)
+            if (ceiling := ceilings.get(key.outbound_spi, 0)) > key.ceiling
+            else key
+            for key in self.keys
+        ]
+        return msgspec.structs.replace(self, keys=tuple(keys))
+
+    def counters_of(self, outbound_spi: int) -> SaCounters | None:
+        for entry in self.counters:
+            if entry.outbound_spi == outbound_spi:
+                return entry
+        return None
+
+
+def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> bool:
+    """True for what comes each second of nearly every client: newer numbers of its one CHILD_SA."""
+    if len(known) != 1 or len(counters) != 1:
+        return False
+    old, new = known[0], counters[0]
+    return old.outbound_spi == new.outbound_spi and (new.received, new.sent) >= (old.received, old.sent)
+
+
+def received_by(counters: tuple[SaCounters, ...]) -> int:
+    """Sum of the highest numbers received on a client's SAs: grows while it sends."""
+    return counters[0].received if len(counters) == 1 else sum(entry.received for entry in counters)
+
+
+def newer_counters(known: dict[int, SaCounters], counters: Iterable[SaCounters]) -> tuple[SaCounters, ...]:
+    """Known counters, by outbound SPI, with newer ones in their place; a number never goes back."""
+    merged = dict(known)
+    for entry in counters:
+        old = merged.get(entry.outbound_spi)
+        if old is None or (entry.received, entry.sent) >= (old.received, old.sent):
+            merged[entry.outbound_spi] = entry
+    return tuple(merged[spi] for spi in sorted(merged))
+
+
+def _parts_of_ike_sa(ike_sa: IkeSa) -> int:
+    size_bytes = (
+        len(ike_sa.nonce_i) + len(ike_sa.nonce_r) + len(ike_sa.shared_secret) + len(ike_sa.connection)
+    )
+    for identity in (ike_sa.local_identity, ike_sa.remote_identity, ike_sa.remote_eap_identity):
+        if identity is not None:
+            size_bytes += len(identity.data)
+    if ike_sa.old_sk_d is not None:
+        size_bytes += len(ike_sa.old_sk_d)
+    addresses = len(ike_sa.peer_addresses) + len(ike_sa.virtual_addresses)
+    return _PARTS_OF_IKE_SA + size_bytes // _BYTES_A_PART + addresses
+
+
+def _parts_of_child(child: ChildSa) -> int:
+    size_bytes = len(child.nonce_i) + len(child.nonce_r) + len(child.shared_secret or b"") + len(child.name)
+    selectors = len(child.local_selectors) + len(child.remote_selectors)
+    return _PARTS_OF_CHILD + size_bytes // _BYTES_A_PART + selectors

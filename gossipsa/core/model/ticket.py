@@ -1,0 +1,212 @@
+"""A ticket: what a gateway needs to go on with a client, sealed for those gateways that may.
+
+Each of them gave the client's gateway a key for that, within their session (`messages.py`). So a ticket
+shows who wrote it, and to open one takes no public-key operation. One seed opens the ticket; it is sealed
+with every one of those keys:
+
+    | salt 16 | number of gateways 1 | for each: name of the key 4, seed and tag 32 | sealed body |
+
+The seeds are bound to the body. So no gateway that can open a ticket can make another one of it.
+
+The body has the IKE_SA as a record has it. Of CHILD_SAs it has no keys: they get random ones that nobody ever
+sends under, and are rekeyed before a packet passes.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Sequence
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from gossipsa.core.model.record import BROUGHT, FORMER_OWNERS_MAX, ClientRecord
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX
+from gossipsa.identifiers import (
+    EPOCH_COUNTER_MAX,
+    U16,
+    U32,
+    Endpoint,
+    Epoch,
+    GatewayName,
+    Holder,
+    Secret,
+    SentClient,
+    SentName,
+)
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IpsecMode, Name, Selectors
+from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
+from gossipsa.wire.noise import TAG_BYTES, NoiseError, open_sealed, seal
+from gossipsa.wire.signing import SIGNING_KEY_BYTES
+
+KEY_NAME_BYTES = 4
+SALT_BYTES = 16
+SEED_BYTES = 16
+CHILDREN_MAX = 16
+"""Far more than fit."""
+
+
+_SLOT_BYTES = KEY_NAME_BYTES + SEED_BYTES + TAG_BYTES
+_SECRET_BYTES = 32
+_NONCE_BYTES = 32
+
+
+class TicketKey(Value, frozen=True):
+    """A key that one gateway gave another, with which the receiver encrypts tickets for the giver."""
+
+    name: Annotated[bytes, Meta(min_length=KEY_NAME_BYTES, max_length=KEY_NAME_BYTES)]
+    """A random ID by which the giver finds its slot in a ticket."""
+    secret: Secret
+
+
+class TicketChild(Value, frozen=True):
+    """A `ChildSa` without what makes its keys."""
+
+    name: Name
+    inbound_spi: U32
+    outbound_spi: U32
+    mode: IpsecMode
+    encryption: U16
+    encryption_key_bits: U16
+    integrity: U16 | None
+    esn: bool
+    we_initiated: bool
+    local_selectors: Selectors
+    remote_selectors: Selectors
+
+
+class TicketBody(Value, frozen=True):
+    """Who the client is. Its owner, with its boot, is who wrote the ticket."""
+
+    helper: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
+    """Public key of the one who may bring it."""
+    client: SentClient
+    epoch: Annotated[int, Meta(ge=0, le=EPOCH_COUNTER_MAX)]
+    ike_sa: IkeSa
+    children: Annotated[tuple[TicketChild, ...], Meta(max_length=CHILDREN_MAX)]
+    home: Annotated[GatewayName, Meta(max_length=64)] = GatewayName("")
+    """Empty if that is the owner."""
+    former_owners: Annotated[tuple[SentName, ...], Meta(max_length=FORMER_OWNERS_MAX)] = ()
+    last_redirect: SentRequest | None = None
+    first_untaken: SentRequest | None = None
+
+
+_DECODER: Decoder[TicketBody] = Decoder(TicketBody)
+
+
+def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
+    """What a ticket says of a client; None for one that could not be served by it."""
+    state = record.state
+    if state.uncarried or len(state.children) > CHILDREN_MAX or any(child.ipcomp for child in state.children):
+        return None
+    return TicketBody(
+        helper=helper,
+        client=record.client,
+        epoch=record.epoch.counter,
+        ike_sa=msgspec.structs.replace(state.ike_sa, peer_addresses=()),
+        children=tuple(
+            TicketChild(*(getattr(child, name) for name in TicketChild.__struct_fields__))
+            for child in state.children
+        ),
+        home=GatewayName("") if record.home == record.owner else record.home,
+        former_owners=record.former_owners,
+        last_redirect=record.last_redirect,
+        first_untaken=record.first_untaken,
+    )
+
+
+def record_of(
+    body: TicketBody, *, owner: Holder, remote: Endpoint, entropy: Callable[[int], bytes]
+) -> ClientRecord:
+    """The record that a ticket stands for: nobody has numbers of its keys.
+
+    Args:
+        owner: who wrote the ticket.
+        remote: where the client is now.
+        entropy: for keys that are never used.
+    """
+    ike_sa = msgspec.structs.replace(body.ike_sa, remote=remote)
+    children = tuple(
+        ChildSa(
+            ike_spis=ike_sa.spis,
+            nonce_i=Secret(entropy(_NONCE_BYTES)),
+            nonce_r=Secret(entropy(_NONCE_BYTES)),
+            **msgspec.structs.asdict(child),
+        )
+        for child in body.children
+    )
+    return ClientRecord(
+        client=body.client,
+        owner=owner.gateway,
+        epoch=Epoch(body.epoch, owner.boot),
+        sequence=BROUGHT,
+        state=ClientState(ike_sas=(ike_sa,), children=children),
+        keys=(),
+        replicas=(),
+        home=body.home or owner.gateway,
+        former_owners=body.former_owners,
+        last_redirect=body.last_redirect,
+        first_untaken=body.first_untaken,
+    ).as_brought()
+
+
+def write_ticket(
+    body: TicketBody, keys: Sequence[TicketKey], *, salt: bytes, seed: bytes
+) -> tuple[bytes, int] | None:
+    """Seals a ticket for as many of these gateways as have room in it, the first ones first.
+
+    Args:
+        salt, seed: SALT_BYTES and SEED_BYTES fresh random ones.
+
+    Returns:
+        The ticket, and for how many it is; None if it does not even fit for one.
+    """
+    sealed = seal(_derived(seed, salt), 0, encode(body), associated=salt)
+    room = (TICKET_BYTES_MAX - SALT_BYTES - 1 - len(sealed)) // _SLOT_BYTES
+    chosen = keys[: max(room, 0)]
+    if not chosen:
+        return None
+    bound = _digest(sealed)
+    slots = [key.name + seal(_derived(key.secret, salt), 0, seed, associated=bound) for key in chosen]
+    return b"".join((salt, bytes([len(slots)]), *slots, sealed)), len(slots)
+
+
+def open_ticket(
+    ticket: bytes, find: Callable[[bytes], tuple[Holder, Secret] | None]
+) -> tuple[Holder, TicketBody] | None:
+    """Who wrote a ticket, and what it says; None if it is not for us, or none.
+
+    Args:
+        find: to whom we gave a key of this name, and the key.
+    """
+    salt, slots = ticket[:SALT_BYTES], ticket[SALT_BYTES : SALT_BYTES + 1]
+    end = SALT_BYTES + 1 + int.from_bytes(slots, "big") * _SLOT_BYTES
+    if len(ticket) < end + TAG_BYTES:
+        return None
+    sealed = ticket[end:]
+    for at in range(SALT_BYTES + 1, end, _SLOT_BYTES):
+        found = find(ticket[at : at + KEY_NAME_BYTES])
+        if found is None:
+            continue
+        owner, secret = found
+        slot = ticket[at + KEY_NAME_BYTES : at + _SLOT_BYTES]
+        try:
+            seed = open_sealed(_derived(secret, salt), 0, slot, associated=_digest(sealed))
+            body = _DECODER.decode(open_sealed(_derived(seed, salt), 0, sealed, associated=salt))
+        except NoiseError:
+            # Another gateway's key may have the same name.
+            continue
+        except MessageDecodeError:
+            return None
+        return owner, body
+    return None
+
+
+def _derived(secret: bytes, salt: bytes) -> bytes:
+    return hashlib.blake2b(salt, key=secret, digest_size=_SECRET_BYTES, person=b"gossipsa ticket").digest()
+
+
+def _digest(sealed: bytes) -> bytes:
+    return hashlib.blake2b(sealed, digest_size=_SECRET_BYTES).digest()

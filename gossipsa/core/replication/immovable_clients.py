@@ -1,0 +1,78 @@
+"""Own clients that no gateway could take over if this one died: how many, why, and when that changes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.identifiers import ClientId
+
+
+class ImmovableClients:
+    """Those that every replica refuses, and every other gateway that might have taken them.
+
+    Attributes:
+        changes: how often a client began or ceased to be one.
+    """
+
+    def __init__(self) -> None:
+        self._obstacles: dict[ClientId, Obstacle] = {}
+        self._counts: Counter[Obstacle] = Counter()
+        self._news: dict[ClientId, bool] = {}
+        """Who was movable when news were last taken, and is not any more, or the other way round (False)."""
+        self.changes = 0
+
+    def __len__(self) -> int:
+        return len(self._obstacles)
+
+    def __contains__(self, client: object) -> bool:
+        return client in self._obstacles
+
+    @property
+    def counts(self) -> Mapping[Obstacle, int]:
+        """How many there are for each reason."""
+        return self._counts
+
+    @property
+    def has_news(self) -> bool:
+        return bool(self._news)
+
+    def note(self, client: ClientId, obstacle: Obstacle | None) -> None:
+        """A client cannot be moved, or (None) can be, or may be."""
+        known = self._obstacles.get(client)
+        if known is obstacle:
+            return
+        self._uncount(client)
+        if obstacle is not None:
+            self._obstacles[client] = obstacle
+            self._counts[obstacle] += 1
+        if known is None or obstacle is None:
+            self._turn(client, is_immovable=obstacle is not None)
+
+    def forget(self, client: ClientId) -> None:
+        """A client is not ours any more."""
+        self._uncount(client)
+        self._news.pop(client, None)
+
+    def take_news(self) -> tuple[dict[Obstacle, list[ClientId]], list[ClientId]]:
+        """Who ceased to be movable since the last call, by reason, and who began to be."""
+        news, self._news = self._news, {}
+        stuck: dict[Obstacle, list[ClientId]] = {}
+        for client, is_immovable in news.items():
+            if is_immovable:
+                stuck.setdefault(self._obstacles[client], []).append(client)
+        return stuck, [client for client, is_immovable in news.items() if not is_immovable]
+
+    def _turn(self, client: ClientId, *, is_immovable: bool) -> None:
+        """What is turned twice is no news."""
+        self.changes += 1
+        if self._news.pop(client, None) is None:
+            self._news[client] = is_immovable
+
+    def _uncount(self, client: ClientId) -> None:
+        known = self._obstacles.pop(client, None)
+        if known is not None:
+            self._counts[known] -= 1
+            if not self._counts[known]:
+                del self._counts[known]

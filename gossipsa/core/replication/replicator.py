@@ -1,0 +1,868 @@
+"""The owner's side of replication: every change to every replica, until acknowledged.
+
+A record travels whole, unless nothing but its replicas and the client's message IDs has changed. Only its
+latest version is ever under way to a replica. Lanes are granted with the first copy of a key that a replica
+gets, and repeated with every later one, always the same: the receiver accepts them once. Which replicas a
+record has is its shard's to say.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+
+import msgspec
+
+from gossipsa.core.model.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
+from gossipsa.core.model.replication_messages import (
+    CLIENTS_A_MESSAGE_MAX,
+    AcknowledgeRecords,
+    Amendment,
+    AmendRecords,
+    CounterUpdate,
+    DropRecords,
+    LaneGrant,
+    PutRecords,
+    RecordCopy,
+    RecordVersion,
+    ReleaseRecords,
+    TellVerdicts,
+    UpdateCounters,
+)
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
+from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX, Delivery
+from gossipsa.core.replication.demands import demands_of
+from gossipsa.core.replication.drops import DROPS_MAX, Drops
+from gossipsa.core.replication.immovable_clients import ImmovableClients
+from gossipsa.core.replication.lack_of_copies import LackOfCopies
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.owned_index import OwnedIndex
+from gossipsa.core.replication.owned_record import Copy, OwnedRecord
+from gossipsa.core.replication.refusals import Refusals
+from gossipsa.core.replication.store import key_ids
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
+from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.wire.levels import LEVEL
+
+CREATOR_CEILING = SHARED_FIRST - 1
+"""Highest number of a key's creator (rule R1)."""
+
+_UNKNOWN_BOOT = BootId(bytes(BOOT_ID_BYTES))
+_BEHIND_MAX = 256
+PLACED_AT_ONCE = 128
+"""Some 3 ms of work."""
+
+ReplicationMessage = PutRecords | AmendRecords | DropRecords | ReleaseRecords | UpdateCounters
+Outbox = list[tuple[GatewayName, ReplicationMessage]]
+
+
+class Replicator:
+    """All records that this gateway owns. Pure: what must be sent is collected by `flush`.
+
+    Args:
+        level_of: the protocol level of a gateway. Records that one cannot read have no copy there.
+
+    Attributes:
+        index: finds them, by what others know them by.
+        lack: those with fewer acknowledged copies of their latest version than are wanted. A copy counts only
+            where it can be used.
+        immovable: those that nobody could take over. They lack nothing that could be had.
+    """
+
+    def __init__(
+        self,
+        *,
+        me: Holder,
+        settings: ReplicationSettings,
+        ledger: LaneLedger,
+        level_of: Callable[[GatewayName], int] = lambda _: LEVEL,
+    ) -> None:
+        self._me = me
+        self._first_epoch = Epoch(1, me.boot)
+        self._settings = settings
+        self._ledger = ledger
+        self._owned: dict[ClientId, OwnedRecord] = {}
+        self.index = OwnedIndex()
+        self._shards: ShardMap = NOWHERE
+        self._together: Mapping[IpAddress, tuple[Holder, ...]] = {}
+        """Who would take a service address over, by address."""
+        self._away: dict[ClientId, None] = {}
+        self._away_news: list[tuple[ClientId, bool]] = []
+        self._guests: dict[ClientId, Holder] = {}
+        self._in_shard: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
+        self._placed_in: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
+        """By shard, the clients whose copies lie where those of the shard do: see `OwnedRecord.placed_in`."""
+        self._deliveries: dict[Holder, Delivery] = {}
+        """To all that have copies of ours, or are to get some."""
+        self.lack = LackOfCopies(wanted=settings.replicas)
+        self.immovable = ImmovableClients()
+        self._refusals = Refusals(copies=settings.replicas, level_of=level_of)
+        self._touched: dict[ClientId, None] = {}
+        self._succeeded: dict[ClientId, None] = {}
+        self._short_of_lanes: dict[ClientId, None] = {}
+        self._departed: dict[Holder, dict[ClientId, Copy]] = {}
+        """Copies at replicas that were taken for dead: one that lives has them still, and its lanes."""
+        self._lost: dict[GatewayName, tuple[ClientId, ...]] = {}
+        """Whose records an earlier boot of a gateway had when it was taken for dead, or was yet to drop."""
+        self._released: dict[ClientId, int] = {}
+        """Since when: nobody is known to have taken them from our replicas, whose copies are all there is."""
+        self._has_released = False
+        self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
+        self._live: set[GatewayName] = set()
+        self._live_holders: frozenset[Holder] = frozenset()
+        self._emptied: frozenset[Holder] = frozenset()
+        self._leaving: frozenset[Holder] = frozenset()
+        """The dead whose copies are being given up: `_to_place` has all shards that may have some."""
+        self._to_place: dict[int, None] = {}
+        """Shards whose clients are yet to be placed anew."""
+        self._flushed_ns = 0
+        self._counter_messages = 0
+        """How many were sent: each has a number of its own."""
+
+    def __contains__(self, client: object) -> bool:
+        return client in self._owned
+
+    def __len__(self) -> int:
+        return len(self._owned)
+
+    @property
+    def keeps_copies(self) -> bool:
+        """False where clients hold their own state, and nobody else does."""
+        return self._settings.replicas > 0
+
+    def get(self, client: ClientId) -> OwnedRecord | None:
+        return self._owned.get(client)
+
+    def owned(self) -> Iterator[OwnedRecord]:
+        return iter(self._owned.values())
+
+    def clients(self) -> tuple[ClientId, ...]:
+        return tuple(self._owned)
+
+    def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
+        """Those that speak to an address."""
+        return map(self._owned.__getitem__, self.index.at(address))
+
+    def shards(self) -> list[int]:
+        """Those of our shards that have clients."""
+        return [shard for shard, clients in enumerate(self._in_shard) if clients]
+
+    def owned_in(self, shard: int) -> tuple[OwnedRecord, ...]:
+        """Those of one of our shards."""
+        return tuple(self._owned[client] for client in self._in_shard[shard])
+
+    def away(self) -> Iterator[ClientRecord]:
+        """Owned clients that connected to another gateway."""
+        return (self._owned[client].record for client in self._away)
+
+    def take_away_news(self) -> list[tuple[ClientId, bool]]:
+        """Which of those came or changed (True), or went (False), since the last call."""
+        news, self._away_news = self._away_news, []
+        return news
+
+    def copies(self) -> dict[int, int]:
+        """How many clients have so many acknowledged copies that can be used; more than are wanted count as
+        wanted."""
+        counts = Counter({number: count for number, (count, _) in self.lack.by_copies().items()})
+        counts[0] += len(self.immovable)
+        counts[self._settings.replicas] += len(self._owned) - len(self.lack) - len(self.immovable)
+        return dict(sorted((+counts).items()))
+
+    def replicas_of(self, client: ClientId) -> tuple[Holder, ...]:
+        """Where copies of a client's record belong, in takers' order."""
+        owned = self._owned.get(client)
+        shard = owned.placed_in if owned is not None else shard_of(client, owner=self._me.gateway)
+        return self._wanted(client, shard, owned.record.state if owned is not None else None)
+
+    def place_together(self, takers: Mapping[IpAddress, tuple[Holder, ...]]) -> None:
+        """Clients that speak to one of these addresses are taken over with it: the first copies of their
+        records belong to those who would take it, in their order."""
+        if takers != self._together:
+            self._together = takers
+            self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
+
+    def invite(self, client: ClientId, holder: Holder) -> None:
+        """Keeps a copy of an owned client at a live gateway more than its shard says, as the last taker."""
+        owned = self._owned.get(client)
+        # mark: failback-target-invited
+        if owned is not None and self._guests.get(client) != holder:
+            self._guests[client] = holder
+            self._place_one(owned, {*owned.copies, *self.replicas_of(client)})
+
+    def dismiss_guests(self) -> None:
+        """Copies are where the shards say, and nowhere else: invitations end."""
+        guests, self._guests = self._guests, {}
+        for client in guests:
+            owned = self._owned.get(client)
+            if owned is not None:
+                self._place_one(owned, set(owned.copies))
+
+    def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> OwnedRecord:
+        """A client that connected to our own IKE daemon: epoch 1, all lanes ours."""
+        record = ClientRecord(
+            client=client,
+            owner=self._me.gateway,
+            epoch=self._first_epoch,
+            sequence=1,
+            state=state,
+            keys=(),
+            replicas=self.replicas_of(client),
+            home=home or self._me.gateway,
+            # Nobody asks a client anything before it is told of.
+            found_ike_sa=state.ike_sa.spis if state.ike_sa.message_id_initiator else None,
+        )
+        return self.own(self._with_keys(record, state, self._me))
+
+    def restore_home(self, client: ClientId, home: GatewayName) -> None:
+        """Name the home gateway of a client whose record was created before its virtual IP was known."""
+        owned = self._owned.get(client)
+        if owned is not None and owned.record.home == self._me.gateway != home:
+            self._bump(owned, msgspec.structs.replace(owned.record, home=home))
+            self._away[client] = None
+            self._away_news.append((client, True))
+
+    def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> OwnedRecord:
+        """Starts to own a record as it stands: `owner` and `epoch` are ours already."""
+        if not self.keeps_copies:
+            # One that stood still hears from nobody else that the client has gone on.
+            former = (*former, *record.former_owners)
+        sequence = max(record.sequence, self._drops.owned_again(record.client))
+        shard = shard_of(record.client, owner=self._me.gateway)
+        placed_in = self._place_of_peer(record.client, record.state, shard)
+        replicas = self._wanted(record.client, placed_in, record.state)
+        owned = OwnedRecord(
+            record=msgspec.structs.replace(record, replicas=replicas, sequence=sequence),
+            shard=shard,
+            placed_in=placed_in,
+            since=sequence,
+            copies={},
+            former=tuple(dict.fromkeys(name for name in former if name != self._me.gateway)),
+        )
+        self._stop_waiting(record.client)
+        self._refusals.forget(record.client)
+        self._released.pop(record.client, None)
+        before = self._owned.get(record.client)
+        if before is not None:
+            # Another epoch, and the same client.
+            owned.in_use = before.in_use
+        self.index.replace(record.client, before.record.state if before else None, record.state)
+        self._owned[record.client] = owned
+        self._in_shard[shard][record.client] = None
+        if before is not None:
+            self._placed_in[before.placed_in].pop(record.client, None)
+        self._placed_in[placed_in][record.client] = None
+        if record.home not in ("", self._me.gateway):
+            self._away[record.client] = None
+            self._away_news.append((record.client, True))
+        for holder in replicas:
+            owned.copies[holder] = Copy(has_lanes=holder in record.replicas)
+            self._drops.cancel(holder.gateway, record.client)
+        self._touch(owned)
+        if owned.former:
+            self._succeeded[record.client] = None
+        return owned
+
+    def change(self, client: ClientId, state: ClientState, *, is_found: bool = False) -> OwnedRecord | None:
+        """New state of an owned client; None if it is not owned, or nothing changed.
+
+        Args:
+            is_found: keys that are new to us may have been there before us. Whoever made them, and whom he
+                granted lanes, is not known: nobody gets lanes of them from us, and they are replaced soon.
+        """
+        owned = self._owned.get(client)
+        if owned is None:
+            return None
+        current = state.ike_sa
+        counted_up = owned.record.state.with_message_ids(
+            initiator=current.message_id_initiator, responder=current.message_id_responder
+        )
+        if counted_up == state:
+            if counted_up is owned.record.state:
+                return None
+            # By far the most frequent change.
+            self._amend(owned, msgspec.structs.replace(owned.record, state=state))
+            return owned
+        self.index.replace(client, owned.record.state, state)
+        if client in self._away:
+            self._away_news.append((client, True))
+        placed_in = self._place_of_peer(client, state, owned.placed_in)
+        before = set(key_ids(owned.record))
+        creator = Holder(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
+        record = self._with_keys(msgspec.structs.replace(owned.record, state=state), state, creator)
+        if is_found:
+            for copy in owned.copies.values():
+                copy.has_lanes = False
+        for key in sorted(before - set(key_ids(record))):
+            self._ledger.burn(key)
+        spis = {child.outbound_spi for child in state.children}
+        if owned.refusals and demands_of(state) != demands_of(owned.record.state):
+            self._refusals.demand_anew(owned)
+            self._to_place[owned.placed_in] = None
+        if owned.in_use:
+            owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
+        self._bump(owned, record.with_counters(()))
+        if placed_in != owned.placed_in:
+            # It is seen only now that it is the peer of another connection here.
+            del self._placed_in[owned.placed_in][client]
+            self._placed_in[placed_in][client] = None
+            owned.placed_in = placed_in
+            self._place_one(owned, {*owned.copies, *self.replicas_of(client)})
+        return owned
+
+    def raise_ceiling(self, client: ClientId, outbound_spi: int, numbers: NumberRange) -> None:
+        """Announces that numbers up to `numbers.last` may be sent; usable once acknowledged (rule R3)."""
+        owned = self._owned[client]
+        owned.in_use = {**owned.in_use, outbound_spi: numbers}
+        self._bump(owned, owned.record.with_ceilings({outbound_spi: numbers.last}))
+
+    def note_obeyed(self, client: ClientId, redirect: SentRequest) -> None:
+        """An owned client has answered a redirect of ours: so far it has come, and is here."""
+        owned = self._owned.get(client)
+        if owned is None or owned.record.state.ike_sa.spis != redirect.spis:
+            return
+        obeyed = owned.record.obeyed
+        if obeyed is None or redirect.message_id >= obeyed.message_id:
+            self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect))
+
+    def raise_route_generation(self, client: ClientId, generation: int) -> bool:
+        """Give an owned client at least this route generation. Returns True if its record changed."""
+        owned = self._owned[client]
+        offset = min(generation - owned.record.epoch.counter, ROUTE_OFFSET_MAX)
+        if offset <= owned.record.route_offset:
+            return False
+        self._bump(owned, msgspec.structs.replace(owned.record, route_offset=offset))
+        return True
+
+    def note_untaken(self, client: ClientId, request: SentRequest | None) -> None:
+        """Whoever takes an owned client over must know which requests it may be waiting for."""
+        owned = self._owned.get(client)
+        if owned is not None and owned.record.first_untaken != request:
+            self._bump(owned, msgspec.structs.replace(owned.record, first_untaken=request))
+
+    def disown(
+        self,
+        client: ClientId,
+        *,
+        successor: GatewayName | None = None,
+        is_released: bool = False,
+        now_ns: int = 0,
+    ) -> ClientRecord | None:
+        """Stops owning, and our replicas drop their copies of our epoch.
+
+        Lanes are burnt. But a creator that never left its own numbers has used none of them, and can be
+        granted none by the new owner: it keeps them, or it could not take the client back before a rekey.
+
+        A new owner knows the replicas of the record that it took, and not those chosen since.
+
+        Args:
+            successor: the new owner, if there is one: it gets a moment to have copies of its own, and as
+                long as it does not live the old ones are better than none.
+            is_released: replicas keep their copies, and one of them becomes the new owner.
+        """
+        owned = self._owned.pop(client, None)
+        if owned is None:
+            return None
+        self.index.replace(client, owned.record.state, None)
+        for key in owned.record.keys:
+            key_id = (client, key.outbound_spi, key.creator)
+            if successor is not None and key.creator == self._me and key.ceiling <= CREATOR_CEILING:
+                # mark: creator-keeps-unused-lanes
+                self._ledger.keep_unused(key_id)
+            else:
+                self._ledger.burn(key_id)
+        self._in_shard[owned.shard].pop(client, None)
+        self._placed_in[owned.placed_in].pop(client, None)
+        self._guests.pop(client, None)
+        self.lack.forget(client)
+        self.immovable.forget(client)
+        self._refusals.forget(client)
+        self._touched.pop(client, None)
+        if client in self._away:
+            del self._away[client]
+            self._away_news.append((client, False))
+        self._stop_waiting(client)
+        # Former holders may not have heard yet that we own it, and nobody else knows of them.
+        holders = dict.fromkeys((*(holder.gateway for holder in owned.copies), *owned.former))
+        if is_released:
+            self.release(client)
+        else:
+            for name in holders:
+                self._drops.add(name, RecordVersion.of(owned.record))
+        if successor is not None and holders:
+            self._drops.wait_for(client, successor, now_ns=now_ns)
+        return owned.record
+
+    def release(self, client: ClientId) -> None:
+        """A client that we do not own, and have nothing of, is left to whoever has a copy."""
+        self._released[client] = self._flushed_ns
+        self._has_released = True
+        if len(self._released) > DROPS_MAX:
+            del self._released[next(iter(self._released))]
+
+    def take_has_released(self) -> bool:
+        """True if a client was released since the last call: a replica may not have heard of it."""
+        has_released, self._has_released = self._has_released, False
+        return has_released
+
+    def is_released(self, client: ClientId) -> bool:
+        """True as long as nobody is known to have it."""
+        return client in self._released
+
+    def succeeded(self, client: ClientId, owner: GatewayName) -> None:
+        """A client that was ours has yet another owner."""
+        self._released.pop(client, None)
+        self._drops.succeeded(client, owner)
+
+    def place(
+        self,
+        shards: ShardMap,
+        *,
+        alive: Iterable[Holder],
+        reserves: ShardMap = NOWHERE,
+        emptied: Iterable[Holder] = (),
+    ) -> int:
+        """Sets where copies belong. New replicas are added before old ones that live are removed (rule R6).
+
+        `reserves` are tried for clients that a replica cannot take. `emptied` keep nothing that does not
+        belong there, even if a client has fewer copies then.
+
+        Of very many clients most are placed by the next calls of `tick`: others have their turn in between.
+
+        Returns:
+            How many shards have other replicas than before.
+        """
+        live_before, self._live_holders = self._live_holders, frozenset(alive)
+        self._live = {holder.gateway for holder in self._live_holders}
+        before, self._emptied = self._emptied, frozenset(emptied)
+        self._to_place.update(
+            dict.fromkeys(self._refusals.place(alive=self._live_holders, reserves=reserves))
+        )
+        moved = [shard for shard in range(SHARD_COUNT) if shards[shard] != self._shards[shard]]
+        self._shards = shards
+        for client in [each for each, guest in self._guests.items() if guest not in self._live_holders]:
+            del self._guests[client]
+        dead = frozenset(self._dead())
+        # The newly dead, or emptied, may have copies, not yet superfluous, of any shard; who takes a service
+        # address has copies of all its clients.
+        came = self._live_holders - live_before
+        is_known = (
+            dead <= self._leaving
+            and self._emptied <= before
+            and all(came.isdisjoint(takers) for takers in self._together.values())
+        )
+        self._to_place.update(dict.fromkeys(moved if is_known else range(SHARD_COUNT)))
+        self._leaving = dead
+        self._place_some()
+        return len(moved)
+
+    def take_succeeded(self) -> tuple[ClientId, ...]:
+        """Clients that became ours since the last call, or are under a new epoch, and whose former owners and
+        holders have to hear of it."""
+        clients, self._succeeded = tuple(self._succeeded), {}
+        return clients
+
+    def take_short_of_lanes(self) -> tuple[ClientId, ...]:
+        """Clients that a replica could not take over, since we have no lanes to give: new keys are due."""
+        clients, self._short_of_lanes = tuple(self._short_of_lanes), {}
+        return clients
+
+    def keys_to_replace(self, record: ClientRecord) -> tuple[int, ...]:
+        """Outbound SPIs of keys that were negotiated by others, or by an earlier boot of ours, of those that
+        others had meanwhile, and of those of which we have no lanes left to give (rule R8)."""
+        return tuple(
+            key.outbound_spi
+            for key in record.keys
+            if key.creator != self._me
+            or key.ceiling > CREATOR_CEILING
+            or not self._ledger.book((record.client, key.outbound_spi, key.creator)).give()[1]
+        )
+
+    def update_counters(self, client: ClientId, counters: tuple[SaCounters, ...]) -> bool:
+        """New sequence numbers of an owned client: much cheaper than a new state.
+
+        Returns:
+            True if more was received of it than before.
+        """
+        owned = self._owned.get(client)
+        if owned is None:
+            return False
+        before, record = owned.record.counters, owned.record.with_counters(counters)
+        if record.counters == before:
+            return False
+        owned.record = record
+        for holder in owned.copies:
+            self._delivery(holder).counters.add(client)
+        return received_by(before) < received_by(record.counters)
+
+    def hear_acknowledgement(
+        self, sender: Holder, message: AcknowledgeRecords, *, now_ns: int
+    ) -> list[ClientId]:
+        """Returns the clients of which `sender` has the latest version now."""
+        complete: list[ClientId] = []
+        # Before it acknowledges anything, it tells whether an earlier boot had called clients of ours.
+        self._lost.pop(sender.gateway, None)
+        delivery = self._deliveries.get(sender)
+        if delivery is None:
+            return complete
+        for version in message.versions:
+            client = version.client
+            owned = self._owned.get(client)
+            copy = owned.copies.get(sender) if owned is not None else None
+            if owned is None or copy is None or owned.record.epoch != version.epoch:
+                continue
+            if copy.acknowledged < owned.since <= version.sequence and owned.record.counters:
+                # They may have gone on while the copy was under way.
+                delivery.counters.add(client)
+            copy.acknowledged = max(copy.acknowledged, version.sequence)
+            if copy.acknowledged >= copy.sent:
+                delivery.acknowledged(client, now_ns=now_ns)
+            if copy.acknowledged == owned.record.sequence:
+                delivery.settle(client)
+                complete.append(client)
+                self._remove_superfluous(owned)
+                if client in self.lack:
+                    self._note_copies(owned, now_ns=self._flushed_ns)
+        return complete
+
+    def hear_verdicts(self, sender: Holder, message: TellVerdicts) -> None:
+        """A replica has found out whether it could take clients over."""
+        if message.has_new_means:
+            self._to_place.update(dict.fromkeys(self._refusals.hear_of_new_means(sender)))
+        for verdict in message.verdicts:
+            owned = self._owned.get(verdict.client)
+            if (
+                owned is not None
+                and owned.record.epoch == verdict.epoch
+                and self._refusals.note(owned, sender, verdict.reason)
+            ):
+                self._place_one(owned, {*owned.copies, *self.replicas_of(verdict.client)})
+
+    def hear_counters_acknowledged(self, sender: Holder, number: int, *, now_ns: int) -> None:
+        delivery = self._deliveries.get(sender)
+        if delivery is not None:
+            delivery.counters.acknowledged(number, now_ns=now_ns)
+
+    def hear_drops_acknowledged(
+        self, sender: GatewayName, versions: tuple[RecordVersion, ...], *, now_ns: int
+    ) -> None:
+        self._drops.acknowledged(sender, versions, now_ns=now_ns)
+
+    def has_copies_at(self, gateway: GatewayName) -> bool:
+        """True if it has copies of our records, or is to get some."""
+        return any(holder.gateway == gateway for holder in self._deliveries)
+
+    # For audits.
+
+    def holders(self) -> tuple[Holder, ...]:
+        """Live replicas of any of our records."""
+        return tuple(holder for holder in self._deliveries if holder.gateway in self._live)
+
+    def settled_records(self, holder: Holder, shard: int) -> Iterator[ClientRecord]:
+        """Records of a shard that a replica has acknowledged in their latest version."""
+        for client in self._in_shard[shard]:
+            owned = self._owned[client]
+            copy = owned.copies.get(holder)
+            if copy is not None and copy.acknowledged == owned.record.sequence:
+                yield owned.record
+
+    def versions_sent(self, holder: Holder, shard: int) -> Iterator[RecordVersion]:
+        """What a replica has of a shard once it has read all that is under way to it."""
+        for client in self._in_shard[shard]:
+            owned = self._owned[client]
+            copy = owned.copies.get(holder)
+            if copy is not None and (sequence := max(copy.sent, copy.acknowledged)):
+                yield RecordVersion(client=client, epoch=owned.record.epoch, sequence=sequence)
+
+    # mark: missing-copy-resent
+    def send_again(self, holder: Holder, clients: Iterable[ClientId]) -> None:
+        """A replica lacks these, or has them in other versions, whatever it acknowledged."""
+        for client in clients:
+            owned = self._owned.get(client)
+            copy = owned.copies.get(holder) if owned is not None else None
+            if copy is not None:
+                copy.acknowledged = 0
+                self._touched[client] = None
+                self._delivery(holder).add(client)
+
+    def drop_if_superfluous(self, holder: Holder, version: RecordVersion) -> bool:
+        """Have a replica drop a record of an epoch of ours that it should hold no longer.
+
+        Returns:
+            True if it should; False for one that is on its way there in a newer version.
+        """
+        owned = self._owned.get(version.client)
+        is_wanted = owned is not None and holder in owned.copies
+        if version.epoch.boot != self._me.boot or is_wanted:
+            return False
+        self._drops.add(holder.gateway, version)
+        return True
+
+    def surplus_at(self, holder: Holder) -> int:
+        """How many records a replica may have besides those that belong there, about."""
+        return len(self._released) + self._drops.count_at(holder.gateway)
+
+    def has_caught_up(self, holder: Holder) -> bool:
+        """False for a replica that is yet to be told of very many records, or to acknowledge them."""
+        delivery = self._deliveries.get(holder)
+        return not self._to_place and (delivery is None or len(delivery) <= _BEHIND_MAX)
+
+    def tick(self) -> None:
+        """Goes on with placing."""
+        if self._to_place:
+            self._place_some()
+
+    def flush(self, *, is_taking_over: bool = False, now_ns: int) -> Outbox:
+        """Everything that is due to be sent."""
+        out: Outbox = []
+        self._flushed_ns = now_ns
+        for client in self._touched:
+            self._note_copies(self._owned[client], now_ns=now_ns)
+        self._touched.clear()
+        for holder, delivery in self._deliveries.items():
+            clients = delivery.take_due(is_beside_claims=is_taking_over, now_ns=now_ns)
+            if clients:
+                self._tell(holder, clients, out)
+            counted = delivery.counters.take_due(now_ns=now_ns)
+            if counted:
+                self._tell_counters(holder, counted, out)
+        for name, message in self._drops.take_due(
+            self._live, lacking=self.lack.without_any, released=self._released, now_ns=now_ns
+        ):
+            out.append((name, message))
+            self._forget_departed(name, message.versions)
+        return out
+
+    def next_deadline_ns(self) -> int | None:
+        """When something waits to be sent, or is unacknowledged and must be sent again."""
+        return earliest(
+            self._drops.next_deadline_ns(),
+            self._flushed_ns if self._to_place else None,
+            *[delivery.next_deadline_ns() for delivery in self._deliveries.values()],
+        )
+
+    def gateway_restarted(self, gateway: GatewayName, boot: BootId) -> None:
+        """What it kept is gone, unless it was only thought to be an earlier boot for a while, or is so now:
+        it is still told what to drop."""
+        # mark: departed-instance-copy-dropped
+        if Holder(gateway, boot) in self._departed:
+            return
+        lost = (*self._lost.get(gateway, ()), *self._drops.clients_at(gateway))
+        self._lost[gateway] = tuple(dict.fromkeys(lost))
+        for holder in [holder for holder in self._departed if holder.gateway == gateway]:
+            del self._departed[holder]
+
+    def take_lost(self, replica: Holder) -> tuple[ClientId, ...]:
+        """Owned clients whose records an earlier boot of a gateway may have had to its end."""
+        clients = dict.fromkeys(self._lost.pop(replica.gateway, ()))
+        for holder in [each for each in self._departed if each.gateway == replica.gateway]:
+            if holder != replica:
+                clients.update(dict.fromkeys(self._departed.pop(holder)))
+        return tuple(client for client in clients if client in self._owned)
+
+    def _place_of_peer(self, client: ClientId, state: ClientState, shard: int) -> int:
+        """Where the copies of a client belong: all connections of one peer are taken over by one gateway."""
+        for other in self.index.of_peer(state):
+            if other != client and other in self._owned:
+                return self._owned[other].placed_in
+        return shard
+
+    def _wanted(self, client: ClientId, shard: int, state: ClientState | None) -> tuple[Holder, ...]:
+        """Where copies of a client's record belong, in takers' order."""
+        replicas = self._shards[shard]
+        if self._together and state is not None:
+            takers = self._together.get(state.ike_sa.local.address, ())
+            first = [holder for holder in takers if holder in self._live_holders]
+            copies = max(len(replicas), self._settings.replicas)
+            replicas = tuple(dict.fromkeys((*first, *replicas)))[:copies]
+        replicas = self._refusals.able_first(client, shard, replicas)
+        guest = self._guests.get(client)
+        return replicas if guest is None or guest in replicas else (*replicas, guest)
+
+    def _note_copies(self, owned: OwnedRecord, *, now_ns: int) -> None:
+        """Counts what a client has now: copies, a lack of them, or nobody who could take it."""
+        client, obstacle = owned.record.client, owned.obstacle()
+        self.immovable.note(client, obstacle)
+        if obstacle is None:
+            self.lack.note(client, owned.usable_copies(), now_ns=now_ns)
+        else:
+            self.lack.forget(client)
+
+    def _delivery(self, holder: Holder) -> Delivery:
+        delivery = self._deliveries.get(holder)
+        if delivery is None:
+            delivery = self._deliveries[holder] = Delivery(self._settings)
+        return delivery
+
+    def _with_keys(self, record: ClientRecord, state: ClientState, creator: Holder) -> ClientRecord:
+        """Keys that the record did not have are their creator's: ours, if our IKE daemon negotiated them."""
+        known = {key.outbound_spi: key for key in record.keys}
+        keys = []
+        for child in state.children:
+            key = known.get(child.outbound_spi)
+            if key is None:
+                key = KeyNumbers(outbound_spi=child.outbound_spi, creator=creator, ceiling=CREATOR_CEILING)
+                if creator == self._me:
+                    self._ledger.create((record.client, child.outbound_spi, creator))
+            keys.append(key)
+        return msgspec.structs.replace(record, keys=tuple(keys))
+
+    def _stop_waiting(self, client: ClientId) -> None:
+        for delivery in self._deliveries.values():
+            delivery.forget(client)
+        for departed in self._departed.values():
+            departed.pop(client, None)
+
+    def _bump(self, owned: OwnedRecord, record: ClientRecord) -> None:
+        owned.record = msgspec.structs.replace(record, sequence=owned.record.sequence + 1)
+        owned.since = owned.record.sequence
+        self._touch(owned)
+
+    def _amend(self, owned: OwnedRecord, record: ClientRecord) -> None:
+        """As `_bump`, if nothing but replicas and message IDs is new."""
+        owned.record = msgspec.structs.replace(record, sequence=owned.record.sequence + 1)
+        self._touch(owned)
+
+    def _touch(self, owned: OwnedRecord) -> None:
+        client = owned.record.client
+        self._touched[client] = None
+        for holder, copy in owned.copies.items():
+            self._delivery(holder).add(client, is_whole=copy.acknowledged < owned.since)
+
+    def _dead(self) -> list[Holder]:
+        """Holders of copies that do not live."""
+        return [holder for holder in self._deliveries if holder not in self._live_holders]
+
+    def _place_some(self) -> None:
+        placed = 0
+        while self._to_place and placed < PLACED_AT_ONCE:
+            shard = next(iter(self._to_place))
+            del self._to_place[shard]
+            for client in self._placed_in[shard]:
+                self._place_one(self._owned[client], self._live_holders)
+            placed += len(self._placed_in[shard])
+        if not self._to_place:
+            for holder in self._dead():
+                del self._deliveries[holder]
+            self._leaving = frozenset()
+            self._refusals.all_placed()
+
+    def _place_one(self, owned: OwnedRecord, live: Set[Holder]) -> None:
+        self._touched[owned.record.client] = None
+        if owned.refusals:
+            self._refusals.review(owned)
+        for holder in [holder for holder in owned.copies if holder not in live]:
+            departed = self._departed.setdefault(holder, {})
+            copy = owned.copies.pop(holder)
+            if len(departed) < DROPS_MAX:
+                departed[owned.record.client] = copy
+            owned.former = tuple(dict.fromkeys((*owned.former, holder.gateway)))
+            # It may be alive after all, with its copy.
+            self._drops.add(holder.gateway, RecordVersion.of(owned.record))
+            self._delivery(holder).forget(owned.record.client)
+        wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
+        for holder in wanted:
+            if holder not in owned.copies:
+                # What one has that was taken for dead, it says itself: see AmendRecords.
+                known = self._departed.get(holder, {}).pop(owned.record.client, None)
+                owned.copies[holder] = known or Copy()
+                if known is not None:
+                    self._delivery(holder).counters.add(owned.record.client)
+            self._drops.cancel(holder.gateway, owned.record.client)
+        replicas = wanted + tuple(holder for holder in owned.copies if holder not in wanted)
+        if owned.record.replicas != replicas:
+            self._amend(owned, msgspec.structs.replace(owned.record, replicas=replicas))
+        else:
+            for holder, copy in owned.copies.items():
+                if max(copy.acknowledged, copy.sent) < owned.record.sequence:
+                    self._delivery(holder).add(owned.record.client)
+        self._remove_superfluous(owned)
+
+    def _remove_superfluous(self, owned: OwnedRecord) -> None:
+        """Gives up copies that are where none belong, once there are enough others."""
+        record = owned.record
+        wanted = self._wanted(record.client, owned.placed_in, record.state)
+        if tuple(owned.copies) == wanted or not owned.copies.keys() - wanted:
+            return
+        others = [holder for holder in owned.copies if holder not in wanted]
+        staying = [holder for holder in others if holder not in self._emptied]
+        kept = staying[: max(0, self._settings.replicas - len(wanted))]
+        if len(kept) == len(others) or any(
+            owned.copies[holder].acknowledged < record.sequence
+            for holder in wanted
+            if holder in owned.copies and holder not in owned.refusals
+        ):
+            return
+        for holder in [holder for holder in others if holder not in kept]:
+            del owned.copies[holder]
+            self._delivery(holder).forget(owned.record.client)
+            self._drops.add(holder.gateway, RecordVersion.of(record))
+        self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
+
+    def _tell(self, holder: Holder, clients: list[ClientId], out: Outbox) -> None:
+        """The latest version of records to a replica: whole, or what it does not know of them."""
+        whole: list[RecordCopy] = []
+        amended: dict[tuple[Holder, ...], list[Amendment]] = {}
+        is_older = self._refusals.is_of_older_release(holder)
+        for client in clients:
+            owned = self._owned[client]
+            record, copy = owned.record, owned.copies[holder]
+            if is_older and self._refusals.refuse_for(holder, owned):
+                self._to_place[owned.placed_in] = None
+                self._deliveries[holder].forget(client)
+                continue
+            if copy.acknowledged >= owned.since and copy.sent < record.sequence:
+                amended.setdefault(record.replicas, []).append(owned.amendment())
+            else:
+                whole.append(self._copy(owned, copy))
+            copy.sent = record.sequence
+        for start in range(0, len(whole), RECORDS_A_FRAME_MAX):
+            part = tuple(whole[start : start + RECORDS_A_FRAME_MAX])
+            out.append((holder.gateway, PutRecords(copies=part)))
+        for replicas, amendments in amended.items():
+            for start in range(0, len(amendments), CLIENTS_A_MESSAGE_MAX):
+                these = tuple(amendments[start : start + CLIENTS_A_MESSAGE_MAX])
+                out.append((holder.gateway, AmendRecords(replicas=replicas, amendments=these)))
+
+    def _forget_departed(self, gateway: GatewayName, versions: Iterable[RecordVersion]) -> None:
+        """What is dropped there is burnt: nothing of it can be gone on with."""
+        for holder, departed in self._departed.items():
+            if holder.gateway == gateway:
+                for version in versions:
+                    departed.pop(version.client, None)
+
+    def _copy(self, owned: OwnedRecord, copy: Copy) -> RecordCopy:
+        record = owned.record
+        if [grant.outbound_spi for grant in copy.grants] != [key.outbound_spi for key in record.keys]:
+            known = {grant.outbound_spi: grant for grant in copy.grants}
+            copy.grants = tuple(known.get(key.outbound_spi) or self._grant(owned, key) for key in record.keys)
+            if not copy.has_lanes and not all(grant.lanes for grant in copy.grants):
+                self._short_of_lanes[record.client] = None
+        return RecordCopy(record=record, grants=tuple(grant for grant in copy.grants if grant.lanes))
+
+    def _grant(self, owned: OwnedRecord, key: KeyNumbers) -> LaneGrant:
+        lanes = self._ledger.give(
+            (owned.record.client, key.outbound_spi, key.creator),
+            in_use=owned.in_use.get(key.outbound_spi),
+        )
+        return LaneGrant(outbound_spi=key.outbound_spi, lanes=lanes)
+
+    def _tell_counters(self, holder: Holder, clients: Iterable[ClientId], out: Outbox) -> None:
+        """The latest sequence numbers to a replica. Those of clients that it does not know yet follow."""
+        updates = []
+        for client in clients:
+            owned = self._owned.get(client)
+            copy = owned.copies.get(holder) if owned is not None else None
+            if owned is not None and copy is not None and copy.acknowledged:
+                record = owned.record
+                updates.append(CounterUpdate(client=client, epoch=record.epoch, counters=record.counters))
+        delivery = self._deliveries[holder]
+        for start in range(0, len(updates), CLIENTS_A_MESSAGE_MAX):
+            part = tuple(updates[start : start + CLIENTS_A_MESSAGE_MAX])
+            self._counter_messages += 1
+            told = tuple(update.client for update in part)
+            delivery.counters.sent(self._counter_messages, told, now_ns=self._flushed_ns)
+            out.append((holder.gateway, UpdateCounters(number=self._counter_messages, updates=part)))

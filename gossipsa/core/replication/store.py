@@ -1,0 +1,340 @@
+"""Records kept for other gateways."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from itertools import chain
+
+from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version
+from gossipsa.core.model.replication_messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
+from gossipsa.core.model.shards import shard_of
+from gossipsa.core.replication.client_index import ClientIndex
+from gossipsa.core.replication.lane_ledger import KeyId, LaneLedger
+from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer, pack_data
+from gossipsa.core.replication.peer_index import PeerKeys, peer_keys
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.ipsec.security_association import IkeSpis, SaCounters
+
+PARTS_MAX = 4_000_000
+"""Parts of all records (see `ClientRecord.parts`): 200,000 clients with one CHILD_SA each; 4 GB at worst."""
+OWNER_PARTS_MAX = PARTS_MAX * 3 // 4
+"""Of one owner, so that nobody takes the room of everybody else: 150,000 clients. In a mesh of three gateways
+the replicas of one with very many clients have to keep them all."""
+_LATELY_READ_MAX = 2_048
+"""Some 6 kB each. So many are between another taker's claim and its first copy, when very many move."""
+_FORGOTTEN_AT_ONCE = 512
+"""To free so many takes some 4 ms."""
+
+
+def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
+    """The keys of a record, as the ledger knows them."""
+    return tuple((record.client, key.outbound_spi, key.creator) for key in record.keys)
+
+
+class RecordStore:
+    """Copies of other gateways' records. The higher (epoch, sequence) wins; grants are accepted once."""
+
+    def __init__(self, ledger: LaneLedger) -> None:
+        self._ledger = ledger
+        self._packer = Packer()
+        self._lately_read = LatelyRead(_LATELY_READ_MAX)
+        self._records: dict[ClientId, PackedRecord] = {}
+        self._parts: Counter[GatewayName] = Counter()
+        """By owner."""
+        self._counts: Counter[GatewayName] = Counter()
+        """Records, by owner."""
+        self._of_owner: dict[GatewayName, dict[int, dict[ClientId, None]]] = {}
+        """By owner and shard."""
+        self._unfit: dict[ClientId, None] = {}
+        self._activities = 0
+        """Counted through all clients."""
+        self._of_address: ClientIndex[bytes] = ClientIndex()
+        """By virtual address, packed."""
+        self._peers: ClientIndex[bytes] = ClientIndex()
+        self._of_ike_sa: ClientIndex[bytes] = ClientIndex()
+        """By the responder's SPI of the current IKE_SA: that is enough to find one."""
+
+    def __len__(self) -> int:
+        return len(self._records)
+
+    def __contains__(self, client: object) -> bool:
+        return client in self._records
+
+    def get(self, client: ClientId) -> ClientRecord | None:
+        kept = self._records.get(client)
+        return self._lately_read.unpack(client, kept) if kept is not None else None
+
+    def forget_read(self) -> None:
+        """Nothing moves: records stay packed, until they are asked for again."""
+        self._lately_read.forget_oldest(_FORGOTTEN_AT_ONCE)
+
+    def peek(self, client: ClientId) -> PackedRecord | None:
+        """What is known of a record without looking into it. Not to be changed."""
+        return self._records.get(client)
+
+    def clients(self) -> tuple[ClientId, ...]:
+        return tuple(self._records)
+
+    def records(self) -> Iterator[ClientRecord]:
+        return (kept.unpack() for kept in self._records.values())
+
+    def owners(self) -> tuple[GatewayName, ...]:
+        """Gateways whose records are here, in the order in which they came."""
+        return tuple(self._of_owner)
+
+    def has_any_of(self, owner: GatewayName) -> bool:
+        return owner in self._of_owner
+
+    def count_of(self, owner: GatewayName) -> int:
+        return self._counts[owner]
+
+    def clients_of(self, owner: GatewayName) -> tuple[ClientId, ...]:
+        return tuple(chain.from_iterable(self._of_owner.get(owner, {}).values()))
+
+    def shards_of(self, owner: GatewayName) -> tuple[int, ...]:
+        """Shards of an owner of which something is here."""
+        return tuple(self._of_owner.get(owner, ()))
+
+    def clients_of_shard(self, owner: GatewayName, shard: int) -> tuple[ClientId, ...]:
+        return tuple(self._of_owner.get(owner, {}).get(shard, ()))
+
+    def versions_of_shard(self, owner: GatewayName, shard: int) -> Iterator[RecordVersion]:
+        """What is here of one shard of an owner."""
+        for client in self._of_owner.get(owner, {}).get(shard, ()):
+            kept = self._records[client]
+            yield RecordVersion(client=client, epoch=kept.epoch, sequence=kept.sequence)
+
+    def predecessors(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
+        """Other records of the same peer: it connected anew, or has several connections.
+
+        Args:
+            keys: the peer's, if they are at hand.
+        """
+        # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
+        # mark: site-matched-by-ike-sa
+        same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
+        found = dict.fromkeys(self._peers.with_any(keys or peer_keys(record.state)) + same)
+        found.pop(record.client, None)
+        if not found:
+            return ()
+        return tuple(self._lately_read.unpack(client, self._records[client]) for client in found)
+
+    def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
+        """Records of clients that have a virtual address."""
+        return tuple(self._records[client].unpack() for client in self._of_address.of(address.packed))
+
+    def of_ike_sa(self, spis: IkeSpis) -> ClientRecord | None:
+        """The record of the client that has an IKE_SA now; of two, the one that came later."""
+        client = self._of_ike_sa.latest(spis.responder)
+        record = self.get(client) if client is not None else None
+        return record if record is not None and record.state.ike_sa.spis == spis else None
+
+    def has_room(self, record: ClientRecord) -> bool:
+        """True if a record, in place of the one known here, stays within PARTS_MAX and OWNER_PARTS_MAX."""
+        known = self._records.get(record.client)
+        parts = record.parts
+        more = parts - (known.parts if known is not None else 0)
+        of_owner = more if known is not None and known.owner == record.owner else parts
+        return self._fits(record.owner, of_owner, more)
+
+    def is_unfit(self, client: ClientId) -> bool:
+        """True for a copy with which the client could not be taken over here."""
+        kept = self.peek(client)
+        return kept is not None and bool(kept.obstacle)
+
+    def note_obstacle(self, client: ClientId, obstacle: str) -> None:
+        """See `PackedRecord.obstacle`."""
+        kept = self._records[client]
+        kept.obstacle = obstacle
+        if obstacle:
+            self._unfit[client] = None
+        else:
+            self._unfit.pop(client, None)
+
+    def obstacles_of(self, owner: GatewayName) -> Iterator[str]:
+        """Of each of its clients that could not be taken over here."""
+        unfit = map(self._records.__getitem__, self._unfit)
+        return (kept.obstacle for kept in unfit if kept.owner == owner)
+
+    def activity(self, client: ClientId) -> int:
+        """Higher for a client whose owner told later of something that it had sent; 0 for one not known."""
+        kept = self._records.get(client)
+        return kept.activity if kept is not None else 0
+
+    def put(self, copy: RecordCopy) -> ClientRecord | None:
+        """Keeps a copy if it is newer.
+
+        Returns:
+            None if it is kept (or was already), else the newer record known here.
+        """
+        record = copy.record
+        kept = self._records.get(record.client)
+        if kept is not None and kept.version >= record.version:
+            return kept.unpack() if kept.version > record.version else None
+        before = kept.outline() if kept is not None else None
+        if kept is not None and before is not None:
+            record = self._succeed(record, kept, before.keys)
+        creators = {key.outbound_spi: key.creator for key in record.keys}
+        for grant in copy.grants:
+            if grant.outbound_spi in creators:
+                self._ledger.accept(
+                    (record.client, grant.outbound_spi, creators[grant.outbound_spi]), grant.lanes
+                )
+        packed = self._packer.pack(record)
+        if kept is None or before is None:
+            self._note_activity(packed)
+            self._link(record.client, packed)
+            self._lately_read.note(record.client, packed, record)
+            return None
+        packed.activity, packed.demands, packed.obstacle = kept.activity, kept.demands, kept.obstacle
+        if (
+            packed.outline().state != before.state
+            or (kept.message_id_initiator, kept.message_id_responder)
+            != (packed.message_id_initiator, packed.message_id_responder)
+            or kept.received < packed.received
+        ):
+            self._note_activity(packed)
+        if packed.is_found_as(kept):
+            self._parts[packed.owner] += packed.parts - kept.parts
+            self._records[record.client] = packed
+        else:
+            self._unlink(record.client)
+            self._link(record.client, packed)
+        self._lately_read.note(record.client, packed, record)
+        return None
+
+    def amend(
+        self, amended: Amendment, replicas: tuple[Holder, ...], *, owner: GatewayName
+    ) -> ClientRecord | None:
+        """Gives a record other replicas and message IDs, if it is here and else the same.
+
+        Returns:
+            The record known here, if its epoch is higher.
+        """
+        kept = self._records.get(amended.client)
+        if kept is None or kept.epoch < amended.epoch:
+            return None
+        if kept.epoch > amended.epoch:
+            return kept.unpack()
+        if kept.owner == owner and amended.since <= kept.sequence < amended.sequence:
+            more = len(replicas) - len(kept.replicas)
+            if more > 0 and not self._fits(owner, more, more):
+                return None
+            kept.sequence = amended.sequence
+            if kept.replicas != replicas:
+                kept.replicas = self._packer.replicas(replicas)
+                kept.parts += more
+                self._parts[owner] += more
+            if kept.message_id_responder < amended.message_id_responder:
+                self._note_activity(kept)
+            kept.message_id_initiator = amended.message_id_initiator
+            kept.message_id_responder = amended.message_id_responder
+        return None
+
+    def has(self, client: ClientId, version: Version) -> bool:
+        """True if a record is here in a version, or in a newer one of the same epoch."""
+        kept = self._records.get(client)
+        return kept is not None and kept.epoch == version[0] and kept.sequence >= version[1]
+
+    def take(self, client: ClientId) -> ClientRecord | None:
+        """Removes a record and leaves its lanes: its new owner is this gateway."""
+        record = self.get(client)
+        if record is not None:
+            self._unlink(client)
+        return record
+
+    def drop(self, client: ClientId, epoch: Epoch) -> bool:
+        """Removes a record of that epoch or an earlier one, and burns its lanes."""
+        kept = self._records.get(client)
+        if kept is None or kept.epoch > epoch:
+            return False
+        self._unlink(client)
+        for key in kept.outline().keys:
+            self._ledger.burn((client, key.outbound_spi, key.creator))
+        return True
+
+    def update_counters(self, update: CounterUpdate) -> ClientRecord | None:
+        """Counters of another epoch, or of an unknown client, are ignored.
+
+        Returns:
+            The record known here, if its epoch is higher.
+        """
+        kept = self._records.get(update.client)
+        if kept is None:
+            return None
+        if kept.epoch == update.epoch and kept.count(update.counters):
+            self._note_activity(kept)
+        return kept.unpack() if kept.epoch > update.epoch else None
+
+    def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
+        """Our own kernel had SAs of a client for a while: what it took, it must not take again."""
+        kept = self._records.get(client)
+        if kept is not None:
+            kept.count(counters)
+
+    def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
+        """Remembers up to which numbers, by outbound SPI, a claimer may send."""
+        record = self.get(client)
+        if record is not None:
+            kept = self._records[client]
+            raised = record.with_ceilings(ceilings)
+            kept.data = pack_data(raised)
+            self._lately_read.note(client, kept, raised)
+
+    def _succeed(
+        self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]
+    ) -> ClientRecord:
+        """A newer version with what is known here of its numbers. Keys that are gone are burnt."""
+        keys = {key.outbound_spi: key for key in record.keys}
+        ceilings = {}
+        for key in known:
+            successor = keys.get(key.outbound_spi)
+            if successor is None or successor.creator != key.creator:
+                self._ledger.burn((record.client, key.outbound_spi, key.creator))
+            elif successor.ceiling < key.ceiling:
+                ceilings[key.outbound_spi] = key.ceiling
+        if ceilings:
+            record = record.with_ceilings(ceilings)
+        if kept.counters and kept.epoch == record.epoch:
+            record = record.with_counters(kept.read_counters())
+        return record
+
+    def _fits(self, owner: GatewayName, of_owner: int, more: int) -> bool:
+        return self._parts[owner] + of_owner <= OWNER_PARTS_MAX and self._parts.total() + more <= PARTS_MAX
+
+    def _note_activity(self, kept: PackedRecord) -> None:
+        """The client sent something: its state changed, or more of it was received."""
+        self._activities += 1
+        kept.activity = self._activities
+
+    def _link(self, client: ClientId, packed: PackedRecord) -> None:
+        self._records[client] = packed
+        self._parts[packed.owner] += packed.parts
+        self._counts[packed.owner] += 1
+        if packed.obstacle:
+            self._unfit[client] = None
+        shard = shard_of(client, owner=packed.owner)
+        self._of_owner.setdefault(packed.owner, {}).setdefault(shard, {})[client] = None
+        self._of_address.replace(client, (), packed.virtual_addresses)
+        self._of_ike_sa.replace(client, (), (packed.responder_spi,))
+        self._peers.replace(client, (), packed.peer_keys)
+
+    def _unlink(self, client: ClientId) -> None:
+        packed = self._records.pop(client)
+        self._lately_read.forget(client)
+        self._unfit.pop(client, None)
+        self._parts[packed.owner] -= packed.parts
+        self._counts[packed.owner] -= 1
+        if not self._counts[packed.owner]:
+            del self._parts[packed.owner], self._counts[packed.owner]
+        shards = self._of_owner[packed.owner]
+        number = shard_of(client, owner=packed.owner)
+        del shards[number][client]
+        if not shards[number]:
+            del shards[number]
+        if not shards:
+            del self._of_owner[packed.owner]
+        self._of_address.replace(client, packed.virtual_addresses, ())
+        self._of_ike_sa.replace(client, (packed.responder_spi,), ())
+        self._peers.replace(client, packed.peer_keys, ())

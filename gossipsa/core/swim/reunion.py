@@ -1,0 +1,184 @@
+"""Joining the mesh through seeds, and reconnecting to failed members.
+
+A partition heals by itself, because both sides keep pinging the members that they declared dead for as long
+as those stay in the table. They ping one at a time, and several at once when one returns. The cost does not
+grow with the number of failed members, nor with the mesh size: in a larger mesh each member pings less often.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from gossipsa.core.swim.allowance import Allowance
+from gossipsa.core.swim.messages import MemberState
+from gossipsa.core.swim.reachability import Transport
+from gossipsa.core.swim.settings import SwimSettings
+from gossipsa.core.swim.targets import RandomSource
+from gossipsa.errors import ConfigurationError
+from gossipsa.identifiers import GatewayName
+
+if TYPE_CHECKING:
+    from gossipsa.core.swim.node import Node
+
+CALLERS = 16
+"""Average number of members that ping a failed member per interval. In a smaller mesh, all of them do."""
+
+
+class _Call(msgspec.Struct, kw_only=True):
+    due_ns: int
+    wait_ns: int
+    tries: int = 0
+    parts: dict[int, None] = msgspec.field(default_factory=dict)
+    """The parts of the seed's member list that have arrived."""
+    parts_count: int = 0
+
+
+class SeedCalls:
+    """Schedules requests to seeds, with exponential backoff, until each has answered or is otherwise known.
+
+    One seed must deliver its complete member list. Other seeds that appear in it need not answer.
+    """
+
+    def __init__(self, settings: SwimSettings) -> None:
+        self._settings = settings
+        self._calls: dict[GatewayName, _Call] = {}
+        self.joined = False
+        """True once a complete member list has arrived."""
+
+    def add(self, seeds: Sequence[GatewayName], *, now_ns: int) -> None:
+        """Add seeds to contact. At the limit, they replace the seeds with the most failed attempts.
+
+        Raises:
+            ConfigurationError: there are more than `seeds_max` seeds.
+        """
+        if len(seeds) > self._settings.seeds_max:
+            raise ConfigurationError(
+                f"there are {len(seeds)} seeds, but swim.seeds_max allows only {self._settings.seeds_max}"
+            )
+        for seed in seeds:
+            self._calls.pop(seed, None)
+        while len(self._calls) + len(seeds) > self._settings.seeds_max:
+            del self._calls[max(self._calls, key=lambda name: self._calls[name].wait_ns)]
+        for index, seed in enumerate(seeds):
+            # Contact the first few at once. The others wait, and are usually known before they are due.
+            batch = (index // self._settings.join_parallel + 1).bit_length() - 1
+            self._calls[seed] = _Call(
+                due_ns=now_ns + batch * self._settings.join_retry_ns, wait_ns=self._settings.join_retry_ns
+            )
+
+    def answered(self, seed: GatewayName, *, part: int, parts: int) -> None:
+        """Record that one part of a seed's member list has arrived."""
+        call = self._calls.get(seed)
+        if call is None:
+            return
+        if call.parts_count != parts:
+            call.parts, call.parts_count = {}, parts
+        call.parts[part] = None
+        if len(call.parts) == parts:
+            del self._calls[seed]
+            self.joined = True
+
+    def next_deadline_ns(self) -> int | None:
+        return min(call.due_ns for call in self._calls.values()) if self._calls else None
+
+    def due(self, *, known: Callable[[GatewayName], bool], now_ns: int) -> list[GatewayName]:
+        """Return the seeds to contact now. After joining, drop those that are in the table, dead or alive."""
+        for seed, call in tuple(self._calls.items()):
+            if self.joined and not call.parts and known(seed):
+                del self._calls[seed]
+        called = [name for name, call in self._calls.items() if now_ns >= call.due_ns]
+        for name in called:
+            call = self._calls[name]
+            call.tries += 1
+            call.due_ns = now_ns + call.wait_ns
+            call.wait_ns = min(2 * call.wait_ns, self._settings.reunion_interval_ns)
+        return called
+
+    def is_unanswered(self, seed: GatewayName) -> bool:
+        """Return True if an earlier request to this seed went unanswered, so UDP may be blocked."""
+        call = self._calls.get(seed)
+        return call is not None and call.tries > 1
+
+
+class ReunionBeat:
+    """Schedules pings to failed members, one member at a time."""
+
+    def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
+        self._settings = settings
+        self._random = random
+        self._called: GatewayName | None = None
+        self._due_ns = 0
+
+    def next_deadline_ns(self) -> int:
+        """Return when the next ping is due. This applies only while there are failed members."""
+        return self._due_ns
+
+    def due(self, failed: Sequence[GatewayName], *, live: int, now_ns: int) -> GatewayName | None:
+        """Return the failed member to ping now, or None if no ping is due or this round is skipped.
+
+        Args:
+            failed: the failed members, in an order that is stable between calls.
+            live: the number of live members, which share this work.
+        """
+        if now_ns < self._due_ns or not failed:
+            return None
+        # Jitter spreads the pings of many members over the interval.
+        self._due_ns = now_ns + int(self._settings.reunion_interval_ns * (0.75 + 0.5 * self._random.random()))
+        if self._random.random() * live >= CALLERS * len(failed):
+            return None
+        index = (
+            failed.index(self._called) + 1 if self._called in failed else self._random.randrange(len(failed))
+        )
+        self._called = failed[index % len(failed)]
+        return self._called
+
+
+RETURN_CALLS = 4
+"""Number of failed members to ping when one returns, since they may have been cut off together."""
+
+
+class ReunionCalls:
+    """Pings failed members. If one answers, the exchange lets both sides correct their member tables."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._members = node.members
+        self._beat = ReunionBeat(node.settings, node.random)
+        self._callbacks = Allowance(per_second=node.settings.reunion_burst, burst=node.settings.reunion_burst)
+
+    def next_deadline_ns(self) -> int | None:
+        """Return when the next ping is due, or None if no member has failed."""
+        return self._beat.next_deadline_ns() if self._members.count(MemberState.FAILED) else None
+
+    def call_next(self, *, now_ns: int) -> None:
+        """Ping the next failed member, if a ping is due."""
+        if now_ns < self._beat.next_deadline_ns():
+            return
+        name = self._beat.due(self._failed(), live=self._members.live_count, now_ns=now_ns)
+        if name is not None:
+            self._ping(name, now_ns)
+            if not self._node.reachability.is_open(name, Transport.DATAGRAM):
+                # Only TCP reached this member before it failed.
+                self._node.outbox.post(*self._node.prober.stream_ping(name, now_ns=now_ns))
+
+    def call_back(self, name: GatewayName, *, now_ns: int) -> None:
+        """Ping a failed member that seems to have returned, subject to a rate limit."""
+        if self._callbacks.take(1, now_ns):
+            self._ping(name, now_ns)
+
+    def call_others(self, *, now_ns: int) -> None:
+        """Ping a few random failed members after one has returned."""
+        calls = self._callbacks.take(min(RETURN_CALLS, self._members.count(MemberState.FAILED)), now_ns)
+        if calls:
+            failed = self._failed()
+            for name in {failed[self._node.random.randrange(len(failed))]: None for _ in range(calls)}:
+                self._ping(name, now_ns)
+
+    def _failed(self) -> list[GatewayName]:
+        return [member.name for member in self._members.in_state(MemberState.FAILED)]
+
+    def _ping(self, name: GatewayName, now_ns: int) -> None:
+        self._node.outbox.post(*self._node.prober.ping(name, now_ns=now_ns))

@@ -1,0 +1,317 @@
+"""The owner's side of tickets: gives them to clients that ask, sealed for gateways that may go on with them.
+
+No gateway is asked for a key before the first client wants a ticket. No ticket is kept here: a client says
+which edition it has, and the same state and keys make the same edition. Who has one is in holders.py.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Mapping
+
+import msgspec
+
+from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.model.effects import RekeyIkeSa, SendIke
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.ticket import SALT_BYTES, SEED_BYTES, TicketKey, body_of, write_ticket
+from gossipsa.core.model.ticket_datagrams import (
+    EDITION_BYTES,
+    NONCE_BYTES,
+    Fetch,
+    Issued,
+    Outdated,
+    Place,
+    TicketDatagram,
+    channel_key,
+    mark_of,
+    open_sealed,
+    seal,
+)
+from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
+from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
+from gossipsa.core.tickets.holders import TicketHolders
+from gossipsa.core.timers import earliest
+from gossipsa.errors import CallerError
+from gossipsa.identifiers import Endpoint, GatewayName, Holder, Secret
+from gossipsa.ikev2.sa_keys import child_keys_of
+from gossipsa.wire.codec import encode
+from gossipsa.wire.keyring import Keyring
+
+GATEWAYS_MAX = 8
+"""For which a ticket is sealed."""
+
+_EDITION_KEY_BYTES = 32
+_S = 1_000_000_000
+_WANTED_NS = 300 * _S
+"""After a client wanted a ticket: helpers ask every minute."""
+_CHOSEN_NS = 60 * _S
+"""So long the choice of gateways stays. Places that are free are filled sooner."""
+_ASK_AGAIN_NS = 1 * _S
+_ASK_AGAIN_MAX_NS = 60 * _S
+
+
+class _Received(msgspec.Struct, frozen=True):
+    key: TicketKey
+    got_ns: int
+    lifetime_ns: int
+
+    @property
+    def until_ns(self) -> int:
+        return self.got_ns + self.lifetime_ns
+
+
+class _Question:
+    """To a gateway that has yet to give a key, or another one."""
+
+    __slots__ = ("due_ns", "wait_ns")
+
+    def __init__(self, now_ns: int) -> None:
+        self.due_ns = now_ns
+        self.wait_ns = _ASK_AGAIN_NS
+
+
+class TicketOffice:
+    """Tickets for our own clients."""
+
+    def __init__(
+        self,
+        *,
+        me: Holder,
+        peers: Peers,
+        keyring: Keyring,
+        cases: Cases,
+        replicator: Replicator,
+        outbox: Outbox,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._me = me
+        self._peers = peers
+        self._keyring = keyring
+        self._cases = cases
+        self._replicator = replicator
+        self._outbox = outbox
+        self._entropy = entropy
+        self._edition_key = b""
+        """Drawn when it is needed first."""
+        self._wanted_ns: int | None = None
+        """When a client last wanted a ticket."""
+        self._chosen: tuple[GatewayName, ...] = ()
+        """The nearest first."""
+        self._chosen_ns: int | None = None
+        self._keys: dict[GatewayName, _Received] = {}
+        self._questions: dict[GatewayName, _Question] = {}
+        self._unheard: dict[GatewayName, _Received] = {}
+        """Keys of the last gateways that fell silent: if all did, it may be we who are cut off."""
+        self._lost: _Received | None = None
+        """Of the gateway that was lost last."""
+        self._givers: dict[GatewayName, bytes] = {}
+        """All that ever gave a key, with the public key of their identity."""
+        self._holders = TicketHolders(replicator)
+
+    def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
+        """Perhaps a client of ours wants a ticket."""
+        about = datagram.about
+        case = self._cases.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
+        if case is None or case.ike_sa.spis != about.spis:
+            return
+        client, owned = case.client, case.owned
+        key = _channel_key_of(owned, about.esp_spi)
+        fetch = open_sealed(datagram, key=key) if key is not None else None
+        if key is None or not isinstance(fetch, Fetch):
+            return
+        self._wanted_ns = now_ns
+        self._choose(now_ns)
+        issued, keys = self._issue(owned, fetch, version=source.address.version, now_ns=now_ns)
+        answer = seal(about, issued, key=key, nonce=self._entropy(NONCE_BYTES))
+        self._outbox.do(SendIke(source=destination, destination=source, data=answer))
+        self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
+        if _may_be_rekeyed(case) and self._holders.take_rekey(client, now_ns=now_ns):
+            self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
+
+    def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
+        """A gateway gave us a key."""
+        identity = self._keyring.identity_of(sender)
+        if identity is None or sender not in self._questions:
+            return
+        # It may be another gateway than the last one of this name.
+        self._drop_revoked(now_ns)
+        self._questions.pop(sender, None)
+        if sender not in self._keys:
+            self._holders.changed(now_ns=now_ns)
+        self._keys[sender] = _Received(message.key, now_ns, message.lifetime_s * _S)
+        self._unheard.pop(sender, None)
+        self._givers[sender] = identity.signing_key
+
+    def gateway_lost(self, name: GatewayName) -> None:
+        """It failed, left, or was expelled."""
+        self._lost = self._keys.get(name)
+        self.gateway_restarted(name)
+
+    def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
+        """Comes right after `gateway_lost`, also of one that was expelled."""
+        if self._lost is not None:
+            self._unheard[name], self._lost = self._lost, None
+            if len(self._unheard) > GATEWAYS_MAX:
+                del self._unheard[next(iter(self._unheard))]
+        self._drop_revoked(now_ns)
+
+    def gateway_restarted(self, name: GatewayName) -> None:
+        """It can open nothing any more."""
+        self._keys.pop(name, None)
+        self._unheard.pop(name, None)
+        self._questions.pop(name, None)
+        self._chosen = tuple(each for each in self._chosen if each != name)
+
+    def look_around(self, *, now_ns: int) -> None:
+        """Called about each second. One that was lost long ago may be revoked, and others may have come."""
+        self._drop_revoked(now_ns)
+        self._holders.forget_gone()
+        if self._wanted_ns is not None and len(self._chosen) < GATEWAYS_MAX:
+            self._chosen = tuple(dict.fromkeys((*self._chosen, *self._nearest())))[:GATEWAYS_MAX]
+            self._ask_for_keys(now_ns)
+
+    def tick(self, *, now_ns: int) -> None:
+        """Tells of better tickets, and asks for keys, as long as anybody wants tickets."""
+        self._tell_outdated(now_ns)
+        if self._wanted_ns is None:
+            return
+        if now_ns - self._wanted_ns >= _WANTED_NS:
+            self._wanted_ns = self._chosen_ns = None
+            self._chosen = ()
+            self._keys.clear()
+            self._unheard.clear()
+            self._questions.clear()
+            return
+        for name, question in self._questions.items():
+            if now_ns >= question.due_ns:
+                self._outbox.send(name, AskForTicketKey())
+                question.due_ns = now_ns + question.wait_ns
+                question.wait_ns = min(2 * question.wait_ns, _ASK_AGAIN_MAX_NS)
+
+    def next_deadline_ns(self) -> int | None:
+        if self._wanted_ns is None:
+            return self._holders.next_deadline_ns()
+        asking_ns = (each.due_ns for each in self._questions.values())
+        return earliest(self._wanted_ns + _WANTED_NS, self._holders.next_deadline_ns(), *asking_ns)
+
+    def _drop_revoked(self, now_ns: int) -> None:
+        """Gateways that gave keys, and whose identities count no more."""
+        for name, signing_key in tuple(self._givers.items()):
+            identity = self._keyring.identity_of(name)
+            if identity is None or identity.signing_key != signing_key:
+                del self._givers[name]
+                self.gateway_restarted(name)
+                self._holders.changed(is_revocation=True, now_ns=now_ns)
+
+    def _tell_outdated(self, now_ns: int) -> None:
+        names = [each.key.name for each in self._keys.values()]
+        for client, holding in self._holders.take_outdated(names, now_ns=now_ns):
+            owned = self._replicator.get(client)
+            key = _channel_key_of(owned, holding.about.esp_spi) if owned is not None else None
+            if key is not None:
+                data = seal(holding.about, Outdated(), key=key, nonce=self._entropy(NONCE_BYTES))
+                self._outbox.do(SendIke(source=holding.destination, destination=holding.source, data=data))
+
+    def _choose(self, now_ns: int) -> None:
+        """For which gateways tickets are sealed, and whom to ask for a key."""
+        if self._chosen_ns is None or now_ns - self._chosen_ns >= _CHOSEN_NS:
+            self._chosen_ns = now_ns
+            self._chosen = self._nearest()
+            self._keys = {name: key for name, key in self._keys.items() if name in self._chosen}
+            self._questions = {name: each for name, each in self._questions.items() if name in self._chosen}
+        self._ask_for_keys(now_ns)
+
+    def _ask_for_keys(self, now_ns: int) -> None:
+        for name in self._chosen:
+            known = self._keys.get(name)
+            if name not in self._questions and (known is None or now_ns - known.got_ns >= KEY_RENEWAL_NS):
+                self._questions[name] = _Question(now_ns)
+
+    def _nearest(self) -> tuple[GatewayName, ...]:
+        """Gateways that may take clients: of each zone the nearest, then the second ones, and so on."""
+        able = [
+            name
+            for name in self._peers.live()
+            if name != self._me.gateway
+            and self._peers.takes_clients(name)
+            and self._peers.level(name) >= AskForTicketKey.NEW_AT
+        ]
+        distances_ns = {name: self._peers.round_trip_ns(name) for name in able}
+        able.sort(key=lambda name: (distances_ns[name], name))
+        in_zone: dict[str, int] = {}
+        ranks = {}
+        for name in able:
+            zone = self._keyring.zone_of(name)
+            ranks[name] = in_zone[zone] = in_zone.get(zone, -1) + 1
+        chosen = sorted(able, key=ranks.__getitem__)[:GATEWAYS_MAX]
+        return tuple(sorted(chosen, key=able.index))
+
+    def _issue(
+        self, owned: OwnedRecord, fetch: Fetch, *, version: int, now_ns: int
+    ) -> tuple[Issued, tuple[bytes, ...]]:
+        """A ticket, or why there is none; and the names of the keys that it is sealed with."""
+        owner = mark_of(self._me.gateway)
+        places: list[Place] = []
+        received: list[_Received] = []
+        for name, key in self._sealing_keys().items():
+            addresses = [each for each in self._peers.ike_addresses(name) if each.version == version]
+            if addresses and now_ns < key.until_ns:
+                places.append(Place(address=addresses[0], mark=mark_of(name)))
+                received.append(key)
+        body = body_of(owned.record, helper=fetch.key)
+        if body is None:
+            return _refusal(owner, "this connection cannot be taken over by another gateway")
+        if not received:
+            return _refusal(owner, "no other gateway has provided a ticket key yet")
+        keys = [each.key for each in received]
+        names = b"".join(key.name for key in keys)
+        self._edition_key = self._edition_key or self._entropy(_EDITION_KEY_BYTES)
+        edition = hashlib.blake2b(
+            encode(body) + names, key=self._edition_key, digest_size=EDITION_BYTES
+        ).digest()
+        written = write_ticket(body, keys, salt=self._entropy(SALT_BYTES), seed=self._entropy(SEED_BYTES))
+        if written is None:
+            return _refusal(owner, "the connection's state is too large for a ticket")
+        ticket, count = written
+        issued = Issued(
+            owner=owner,
+            edition=edition,
+            lifetime_s=min(each.until_ns - now_ns for each in received[:count]) // _S,
+            places=tuple(places[:count]),
+            ticket=b"" if fetch.edition == edition else ticket,
+            has_copies=owned.usable_copies() > 0,
+        )
+        return issued, tuple(key.name for key in keys[:count])
+
+    def _sealing_keys(self) -> Mapping[GatewayName, _Received]:
+        """The nearest gateway first."""
+        return {name: self._keys[name] for name in self._chosen if name in self._keys} or self._unheard
+
+
+def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
+    return Issued(owner=owner, edition=b"", lifetime_s=0, places=(), reason=reason), ()
+
+
+def _may_be_rekeyed(case: Case) -> bool:
+    """False while a client waits for an answer on its IKE_SA, or has yet to say whose it is."""
+    return not case.has_question and not case.is_contested
+
+
+def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:
+    """Of the CHILD_SA under which the client sends with this SPI; None if its keys are not known here."""
+    state = owned.record.state
+    child = next((child for child in state.children if child.inbound_spi == inbound_spi), None)
+    ike_sa = next((each for each in state.ike_sas if child is not None and each.spis == child.ike_spis), None)
+    if ike_sa is None or child is None:
+        return None
+    try:
+        keys = child_keys_of(ike_sa, child)
+    except CallerError:
+        return None
+    of_client = keys.responder_to_initiator if child.we_initiated else keys.initiator_to_responder
+    return channel_key(of_client.encryption_key, of_client.integrity_key)

@@ -1,0 +1,293 @@
+"""The other gateways' side of tickets: when a client's gateway is dead, the client is asked for its ticket.
+
+A ticket becomes a copy of the client's record, and the client is taken over as one with a copy: with the
+same questions to the dead gateway's IKE daemon and to all other gateways, and the client's own answer. But
+nobody has numbers of its keys: nothing is sent before they are replaced.
+
+What a stranger can have of us, by what he sends:
+
+    knocks in anybody's name    an answer no longer than the question
+    any ticket, any cookie      one hash, no answer
+    a forged ticket             a hash and a look for the name of a key; the answer is short
+    a stolen or replayed ticket one signature is checked, at most RESUMES_A_SECOND_MAX in a second
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+from collections import deque
+from collections.abc import Callable
+
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.mesh.rare_report import RareReport
+from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.record import BROUGHT, ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.model.ticket import open_ticket, record_of
+from gossipsa.core.model.ticket_datagrams import (
+    COOKIE_BYTES,
+    BringTicket,
+    ClearMessage,
+    Outcome,
+    Result,
+    Resume,
+    StandBy,
+    TicketDatagram,
+    encode_clear,
+    is_signed_resume,
+    mark_of,
+)
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.tickets.given_keys import GivenKeys
+from gossipsa.core.tickets.standing_by import Standing, StandingBy, Where
+from gossipsa.core.timers import Timers
+from gossipsa.identifiers import ClientId, Endpoint, GatewayName, Holder
+
+RESUMES_A_SECOND_MAX = 800
+"""Tickets that are opened: some 0.25 s of work."""
+
+_MS = 1_000_000
+_S = 1_000 * _MS
+_COOKIE_KEY_BYTES = 32
+_COOKIE_NS = 20 * _S
+"""A cookie holds for the rest of this time, and as long again."""
+_ASKED_NS = (0, 300 * _MS, 1 * _S, 3 * _S)
+"""After a death, when clients are asked for their tickets. Later they are as often as they knock."""
+_WITH_COPIES_NS = 5 * _S
+"""So much later those are asked of whom others have copies: they are served by then, and say so."""
+_ASKED_AT_ONCE = 256
+_UNDECIDED_NS = 60 * _S
+"""So long a client waits for the word on its gateway's IKE daemon."""
+_RETURNED_NS = 5 * _S
+"""So long for the word of a gateway that began anew."""
+
+
+class HeardOfTicket(Input, frozen=True):
+    """A client's helper says something about tickets."""
+
+    source: Endpoint
+    destination: Endpoint
+    datagram: TicketDatagram
+
+
+class BroughtTickets:
+    """Asks for tickets, and makes records of them."""
+
+    def __init__(
+        self,
+        *,
+        me: Holder,
+        peers: Peers,
+        given_keys: GivenKeys,
+        standing_by: StandingBy,
+        store: RecordStore,
+        replicator: Replicator,
+        coordinator: Coordinator,
+        outbox: Outbox,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._me = me
+        self._mark = mark_of(me.gateway)
+        self._peers = peers
+        self._given_keys = given_keys
+        self._standing_by = standing_by
+        self._store = store
+        self._replicator = replicator
+        self._coordinator = coordinator
+        self._outbox = outbox
+        self._entropy = entropy
+        self._cookie_key = b""
+        """Drawn when it is needed first."""
+        self._rounds: Timers[tuple[GatewayName, bool, int]] = Timers()
+        """By dead gateway, whether clients have copies, and how often they were asked."""
+        self._to_ask: deque[Where] = deque()
+        self._brought: dict[ClientId, int] = {}
+        """Whose records here were made of tickets, and until when they are kept for nothing."""
+        self._refused = RareReport("ticket-refused", outbox)
+        self._second = 0
+        self._opened = 0
+        """In this second."""
+
+    # Who is dead
+
+    def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
+        """Clients of which nobody has a copy are asked ahead of the verdict, so that their tickets are here
+        by then. If it is wrong, it has cost them a datagram."""
+        if self._may_ask(name):
+            self._ask_in(name, has_copies=False, turn=0, now_ns=now_ns)
+
+    def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
+        """All its clients are asked."""
+        if self._may_ask(name):
+            for has_copies in (False, True):
+                self._ask_in(name, has_copies=has_copies, turn=0, now_ns=now_ns)
+
+    def _may_ask(self, name: GatewayName) -> bool:
+        return self._standing_by.has_any_of(name) and self._given_keys.owner_of(mark_of(name)) is not None
+
+    def gateway_alive(self, name: GatewayName) -> None:
+        """It serves its clients."""
+        for has_copies in (False, True):
+            for turn in range(len(_ASKED_NS)):
+                self._rounds.cancel((name, has_copies, turn))
+
+    def _ask_in(self, name: GatewayName, *, has_copies: bool, turn: int, now_ns: int) -> None:
+        later_ns = _WITH_COPIES_NS if has_copies else 0
+        self._rounds.set((name, has_copies, turn), now_ns + later_ns + _ASKED_NS[turn])
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return now_ns if self._to_ask else self._rounds.next_deadline_ns()
+
+    def tick(self, *, now_ns: int) -> None:
+        """Asks those whose turn it is, some at a time."""
+        for name, has_copies, turn in self._rounds.pop_due(now_ns):
+            self._to_ask.extend(self._standing_by.of(name, with_copies=has_copies))
+            if turn + 1 < len(_ASKED_NS):
+                gap_ns = _ASKED_NS[turn + 1] - _ASKED_NS[turn]
+                self._rounds.set((name, has_copies, turn + 1), now_ns + gap_ns)
+        for _ in range(min(_ASKED_AT_ONCE, len(self._to_ask))):
+            standing = self._standing_by.get(self._to_ask.popleft())
+            if standing is not None and not self._is_known(standing.about):
+                self._ask(standing, now_ns)
+
+    def forget_superfluous(self, *, now_ns: int) -> None:
+        """Called about each second. A client that is not taken over needs no record here: its gateway lives
+        after all, or the IKE daemon there does."""
+        for client, until_ns in tuple(self._brought.items()):
+            kept = self._store.peek(client)
+            if kept is None or kept.sequence != BROUGHT:
+                del self._brought[client]
+            elif self._coordinator.state_of(client) is not None:
+                self._brought[client] = now_ns + _UNDECIDED_NS
+            elif self._is_served_by(kept.owner, kept.epoch.boot) or now_ns >= until_ns:
+                self._store.drop(client, kept.epoch)
+            elif self._peers.is_alive(kept.owner):
+                # Another boot: it says soon whether it has the client.
+                self._brought[client] = min(until_ns, now_ns + _RETURNED_NS)
+
+    def forget_all(self, *, now_ns: int) -> None:
+        """We were revoked: no client comes here by a ticket that it brought before."""
+        for client in self._brought:
+            kept = self._store.peek(client)
+            if kept is not None and kept.sequence == BROUGHT:
+                self._coordinator.takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
+        self._brought.clear()
+
+    # What clients say
+
+    def stand_by(self, message: StandBy, event: HeardOfTicket, *, now_ns: int) -> None:
+        """A client knocks, and is asked at once if its gateway is gone, or does not know it."""
+        about = event.datagram.about
+        standing = self._standing_by.hear(
+            message, about, source=event.source, destination=event.destination, now_ns=now_ns
+        )
+        owner = self._given_keys.owner_of(message.owner)
+        if owner is None or self._is_known(about):
+            return
+        if message.insists or not self._peers.is_alive(owner):
+            self._ask(standing, now_ns)
+
+    def resume(self, message: Resume, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:
+        """A client brings its ticket. Returns the client if its record is new here."""
+        about = event.datagram.about
+        if not self._is_cookie(message.cookie, about, event.source, now_ns):
+            return None
+        if not self._has_time(now_ns):
+            self._answer(event, message, Result.BUSY)
+            return None
+        opened = open_ticket(message.ticket, self._given_keys.find)
+        if opened is None:
+            self._answer(event, message, Result.UNKNOWN)
+            return None
+        owner, body = opened
+        is_theirs = is_signed_resume(message, gateway=self._mark, key=body.helper)
+        if not is_theirs or body.ike_sa.spis != about.spis:
+            self._refused.count(owner.gateway, 1, now_ns=now_ns)
+            self._answer(event, message, Result.UNKNOWN)
+            return None
+        record = record_of(body, owner=owner, remote=event.source, entropy=self._entropy)
+        result, is_new = self._take(record, now_ns)
+        self._answer(event, message, result)
+        return record.client if is_new else None
+
+    def _take(self, record: ClientRecord, now_ns: int) -> tuple[Result, bool]:
+        """What becomes of a client, and whether its record is new here."""
+        client = record.client
+        if client in self._replicator or self._coordinator.state_of(client) is not None:
+            return Result.CALLING, False
+        known = self._store.get(client)
+        newest = known if known is not None and known.version >= record.version else record
+        if self._is_served_by(newest.owner, newest.epoch.boot):
+            return Result.OWNER_LIVES, False
+        if newest is record:
+            if not record.is_sound or not self._store.has_room(record):
+                return Result.UNFIT, False
+            self._store.put(RecordCopy(record=record))
+            self._brought[client] = now_ns + _UNDECIDED_NS
+            self._outbox.report("ticket-taken", client=client, gateway=record.owner)
+        if not self._coordinator.resume(newest, now_ns=now_ns):
+            return Result.UNFIT, newest is record
+        return Result.CALLING, newest is record
+
+    def _is_served_by(self, owner: GatewayName, boot: bytes) -> bool:
+        """True if the boot that owned a client lives."""
+        holder = self._peers.holder(owner)
+        return holder is not None and holder.boot == boot and self._peers.is_alive(owner)
+
+    def _is_known(self, about: Knock) -> bool:
+        """True if the client is served here, or there is a copy that is as good as its ticket."""
+        if self._store.of_ike_sa(about.spis) is not None:
+            return True
+        return self._replicator.index.with_inbound_spi(about.esp_spi) is not None
+
+    # Cookies and answers
+
+    def _ask(self, standing: Standing, now_ns: int) -> None:
+        cookie = self._cookie(now_ns // _COOKIE_NS, standing.about, standing.source)
+        self._send(
+            standing.destination,
+            standing.source,
+            standing.about,
+            BringTicket(gateway=self._mark, cookie=cookie),
+        )
+
+    def _answer(self, event: HeardOfTicket, message: Resume, result: Result) -> None:
+        outcome = Outcome(cookie=message.cookie, result=result)
+        self._send(event.destination, event.source, event.datagram.about, outcome)
+
+    def _send(self, source: Endpoint, destination: Endpoint, about: Knock, message: ClearMessage) -> None:
+        self._outbox.do(SendIke(source=source, destination=destination, data=encode_clear(about, message)))
+
+    def _cookie(self, slot: int, about: Knock, source: Endpoint) -> bytes:
+        self._cookie_key = self._cookie_key or self._entropy(_COOKIE_KEY_BYTES)
+        said = b"".join(
+            (
+                slot.to_bytes(8, "big"),
+                source.port.to_bytes(2, "big"),
+                about.spis.initiator,
+                about.spis.responder,
+                source.address.packed,
+            )
+        )
+        return hashlib.blake2b(said, key=self._cookie_key, digest_size=COOKIE_BYTES).digest()
+
+    def _is_cookie(self, cookie: bytes, about: Knock, source: Endpoint, now_ns: int) -> bool:
+        slot = now_ns // _COOKIE_NS
+        return any(
+            hmac.compare_digest(cookie, self._cookie(each, about, source))
+            for each in (slot, slot - 1)
+            if each >= 0
+        )
+
+    def _has_time(self, now_ns: int) -> bool:
+        second = now_ns // _S
+        if second != self._second:
+            self._second, self._opened = second, 0
+        self._opened += 1
+        return self._opened <= RESUMES_A_SECOND_MAX

@@ -1,0 +1,135 @@
+"""Both sides of tickets as one part of the core: what helpers and other gateways say is handed to whom it
+concerns."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.ticket_datagrams import Fetch, Resume, StandBy, open_clear
+from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, GivenKeys
+from gossipsa.core.tickets.issuing import TicketOffice
+from gossipsa.core.tickets.resuming import BroughtTickets, HeardOfTicket
+from gossipsa.core.tickets.standing_by import StandingBy
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.wire.keyring import Keyring
+
+_S = 1_000_000_000
+
+
+class Tickets:
+    """Issues tickets to our own clients, and resumes those of dead gateways.
+
+    Args:
+        given_keys, standing_by: shared with those who watch over other gateways.
+    """
+
+    def __init__(
+        self,
+        *,
+        me: Holder,
+        keyring: Keyring,
+        peers: Peers,
+        given_keys: GivenKeys,
+        standing_by: StandingBy,
+        store: RecordStore,
+        cases: Cases,
+        replicator: Replicator,
+        coordinator: Coordinator,
+        outbox: Outbox,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._keyring = keyring
+        self._given_keys = given_keys
+        self._standing_by = standing_by
+        self._outbox = outbox
+        self._office = TicketOffice(
+            me=me,
+            peers=peers,
+            keyring=keyring,
+            cases=cases,
+            replicator=replicator,
+            outbox=outbox,
+            entropy=entropy,
+        )
+        self._brought = BroughtTickets(
+            me=me,
+            peers=peers,
+            given_keys=given_keys,
+            standing_by=standing_by,
+            store=store,
+            replicator=replicator,
+            coordinator=coordinator,
+            outbox=outbox,
+            entropy=entropy,
+        )
+
+    def handle(self, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:
+        """A helper said something. Returns the client whose record is new here, if there is one."""
+        datagram = event.datagram
+        if datagram.kind is Fetch:
+            self._office.hear(datagram, event.source, event.destination, now_ns=now_ns)
+            return None
+        match open_clear(datagram):
+            case StandBy() as message:
+                self._brought.stand_by(message, event, now_ns=now_ns)
+            case Resume() as message:
+                return self._brought.resume(message, event, now_ns=now_ns)
+        return None
+
+    def hear(self, sender: Holder, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
+        """What another gateway says."""
+        if isinstance(message, GiveTicketKey):
+            self._office.hear_key(sender.gateway, message, now_ns=now_ns)
+            return
+        key = self._given_keys.give(sender, now_ns=now_ns)
+        if key is not None:
+            self._outbox.send(sender.gateway, GiveTicketKey(key=key, lifetime_s=KEY_LIFE_NS // _S))
+
+    def gateway_alive(self, name: GatewayName) -> None:
+        self._brought.gateway_alive(name)
+
+    def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
+        self._brought.gateway_suspected(name, now_ns=now_ns)
+
+    def gateway_lost(self, name: GatewayName) -> None:
+        """Failed, left, or expelled."""
+        self._office.gateway_lost(name)
+        if name not in self._keyring:
+            self._given_keys.forget(name)
+
+    def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
+        """Comes after `gateway_lost`."""
+        self._office.gateway_failed(name, now_ns=now_ns)
+        self._brought.gateway_failed(name, now_ns=now_ns)
+
+    def gateway_restarted(self, name: GatewayName) -> None:
+        self._office.gateway_restarted(name)
+
+    def resume_nobody(self) -> None:
+        """Others' clients are not ours to take any more."""
+        self._given_keys.forget_all()
+
+    def tick(self, *, now_ns: int) -> None:
+        """Whatever is due."""
+        self._office.tick(now_ns=now_ns)
+        self._brought.tick(now_ns=now_ns)
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return earliest(self._office.next_deadline_ns(), self._brought.next_deadline_ns(now_ns=now_ns))
+
+    def forget_old(self, *, now_ns: int) -> None:
+        """Called about each second."""
+        self._office.look_around(now_ns=now_ns)
+        self._given_keys.forget_old(now_ns=now_ns)
+        if self._keyring.own_refusal() is not None:
+            self._brought.forget_all(now_ns=now_ns)
+        self._standing_by.forget_old(now_ns=now_ns)
+        self._brought.forget_superfluous(now_ns=now_ns)

@@ -1,0 +1,260 @@
+"""Facts about a running charon, from VICI and its configuration files. Secrets are only counted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from pathlib import Path
+
+import trio
+
+from gossipsa.backends.strongswan.charon_configuration import (
+    CharonConfiguration,
+    Source,
+    read_charon_configuration,
+)
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.pool_listing import Pool as Pool  # noqa: PLC0414
+from gossipsa.backends.strongswan.pool_listing import list_pools
+from gossipsa.backends.strongswan.sa_listing import ListedConnection, connections_in, ike_sas_in
+from gossipsa.backends.strongswan.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
+from gossipsa.identifiers import IpAddress
+
+VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))
+"""Where distributions put the VICI socket."""
+_HA = "charon.plugins.ha."
+_TIMEOUT_NS = 5 * 10**9
+_SHARED_KEY, _PUBLIC_KEY = "pre-shared key", "public key"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Certificate:
+    """A certificate that charon has loaded."""
+
+    subject: str
+    ends: datetime | None
+    """When it expires, in UTC; None if the certificate could not be parsed."""
+    has_private_key: bool
+    issuer: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConnectionFacts:
+    """A loaded connection, and how its two ends authenticate."""
+
+    listed: ListedConnection
+    needs_shared_key: bool
+    needs_private_key: bool
+    local_identity: str = ""
+    """The gateway's IKE identity; empty if charon uses its address."""
+    reauth_s: int = 0
+    """After how long clients must reauthenticate; 0 for never."""
+    remote_addresses: tuple[str, ...] = ()
+    """As configured: addresses, names, networks or %any."""
+
+    @property
+    def is_shunt(self) -> bool:
+        """True if it only passes or drops traffic, and so has no clients."""
+        modes = {child.mode for child in self.listed.children.values()}
+        return bool(modes) and modes <= {"PASS", "DROP"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CharonFacts:
+    """A snapshot of one charon."""
+
+    vici_path: Path
+    version: str
+    plugins: frozenset[str]
+    ike_sas: int
+    connections: dict[str, ConnectionFacts] = field(default_factory=dict)
+    pools: dict[str, Pool] = field(default_factory=dict)
+    """Only the pools that VICI lists, which swanctl loaded. `all_pools` has those of every source."""
+    full_pools: tuple[str, ...] = ()
+    certificates: tuple[Certificate, ...] = ()
+    shared_keys: int = 0
+    private_keys: int = 0
+    algorithms: frozenset[str] = frozenset()
+    daemon: str = "charon"
+    """`charon` or `charon-systemd`: also the section of strongswan.conf that it reads first."""
+    configuration: CharonConfiguration = field(default_factory=CharonConfiguration)
+    """Its files, reduced to the connections that are loaded. `read_charon` leaves this empty."""
+    changed_settings: frozenset[str] = frozenset()
+    """Settings of the `ha` plugin whose file was modified after charon started."""
+
+    @property
+    def has_known_settings(self) -> bool:
+        """True if strongswan.conf was found, and can be the one that this charon has read."""
+        files = self.configuration
+        return files.file is not None and (not self.has_ha or f"{_HA}local" in files.settings)
+
+    @property
+    def unexplained_connections(self) -> tuple[str, ...]:
+        """The loaded connections that none of the files defines."""
+        known = self.configuration.connections
+        return tuple(
+            name for name, each in sorted(self.connections.items()) if name not in known and not each.is_shunt
+        )
+
+    def is_from_ipsec_conf(self, connection: str) -> bool:
+        """True if ipsec.conf defines the connection."""
+        known = self.configuration.connections.get(connection)
+        return known is not None and known.source is Source.IPSEC_CONF
+
+    @property
+    def all_pools(self) -> tuple[Pool, ...]:
+        """Every pool, whatever its source, with the connections that use it."""
+        return list_pools(self.configuration, loaded=self.pools)
+
+    @property
+    def has_ha(self) -> bool:
+        """True if the plugin `ha` is running, which requires its settings."""
+        return "ha" in self.plugins
+
+
+def find_charon(paths: Sequence[Path] = VICI_PATHS) -> CharonFacts:
+    """Query the first charon that answers, and read its files. Raises CharonUnavailableError."""
+    complaints = []
+    for path in paths:
+        try:
+            charon = trio.run(read_charon, path)
+        except CharonUnavailableError as error:
+            complaints.append(str(error))
+            continue
+        loaded = {name: tuple(each.listed.children) for name, each in charon.connections.items()}
+        files = read_charon_configuration(daemon=charon.daemon)
+        return replace(
+            charon,
+            configuration=files.reduced_to(loaded, has_stroke="stroke" in charon.plugins),
+            # charon creates the socket when it starts, after reading strongswan.conf.
+            changed_settings=frozenset(
+                name for name, file in files.origins.items() if name.startswith(_HA) and _is_newer(file, path)
+            ),
+        )
+    raise CharonUnavailableError("; ".join(complaints))
+
+
+async def read_charon(path: Path) -> CharonFacts:
+    """Query charon over VICI. Raises CharonUnavailableError."""
+    commands = ViciCommands(path, timeout_ns=_TIMEOUT_NS)
+    try:
+        stats = await commands.request("stats")
+        connections: dict[str, ConnectionFacts] = {}
+        certificates: list[Certificate] = []
+        await commands.stream(
+            "list-conns", "list-conn", {}, lambda body: connections.update(_connections(message_of(body)))
+        )
+        await commands.stream(
+            "list-certs", "list-cert", {}, lambda body: certificates.extend(_certificates(message_of(body)))
+        )
+        pools = subsections(await _ask(commands, "get-pools"))
+        algorithms = subsections(await _ask(commands, "get-algorithms"))
+        plugins = stats.get("plugins")
+        version = await commands.request("version")
+        return CharonFacts(
+            vici_path=path,
+            version=text(version, "version"),
+            daemon=text(version, "daemon") or "charon",
+            plugins=frozenset(plugins if isinstance(plugins, list) else ()),
+            ike_sas=_number(subsections(stats).get("ikesas", {}), "total"),
+            connections=connections,
+            pools={
+                name: Pool(name=name, base=text(each, "base"), size=_number(each, "size"))
+                for name, each in pools.items()
+            },
+            # charon reassigns offline leases, so only online leases fill a pool.
+            full_pools=tuple(
+                name for name, each in pools.items() if 0 < _number(each, "size") <= _number(each, "online")
+            ),
+            certificates=tuple(certificates),
+            shared_keys=_length(await _ask(commands, "get-shared")),
+            private_keys=_length(await _ask(commands, "get-keys")),
+            algorithms=frozenset(name for kind in algorithms.values() for name in kind),
+        )
+    finally:
+        commands.close()
+
+
+async def addresses_with_clients(path: Path) -> frozenset[IpAddress]:
+    """The local addresses of charon's IKE_SAs. Raises CharonUnavailableError."""
+    commands = ViciCommands(path, timeout_ns=_TIMEOUT_NS)
+    found: set[IpAddress] = set()
+
+    def note(body: bytes) -> None:
+        found.update(each.local.address for each in ike_sas_in(message_of(body)) if each.local is not None)
+
+    try:
+        await commands.stream("list-sas", "list-sa", {"noblock": "yes"}, note)
+    finally:
+        commands.close()
+    return frozenset(found)
+
+
+async def _ask(commands: ViciCommands, command: str) -> ViciMessage:
+    """Send a command that an older charon may not know. The answer is then empty."""
+    try:
+        return await commands.request(command)
+    except CharonRefusedError:
+        return {}
+
+
+def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
+    sections = subsections(message)
+    for name, listed in connections_in(message):
+        rounds = subsections(sections[name])
+        remotes = sections[name].get("remote_addrs")
+        classes = {
+            end: {text(each, "class") for round_, each in rounds.items() if round_.startswith(end)}
+            for end in ("local", "remote")
+        }
+        facts = ConnectionFacts(
+            listed=listed,
+            needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
+            needs_private_key=_PUBLIC_KEY in classes["local"],
+            local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
+            reauth_s=_number(sections[name], "reauth_time"),
+            remote_addresses=tuple(remotes) if isinstance(remotes, list) else (),
+        )
+        yield (
+            name,
+            replace(facts, needs_shared_key=False, needs_private_key=False) if facts.is_shunt else facts,
+        )
+
+
+def _certificates(message: ViciMessage) -> Iterator[Certificate]:
+    """The X.509 certificate of a list-cert event, which has it only as DER. Raw keys do not expire."""
+    if text(message, "type") != "X509":
+        return
+    # Slow to load, and not needed with preshared keys.
+    from cryptography import x509  # noqa: PLC0415
+
+    has_private_key = text(message, "has_privkey") == "yes"
+    try:
+        parsed = x509.load_der_x509_certificate(text(message, "data").encode(errors="surrogateescape"))
+        subject, issuer = (
+            ", ".join(part.rfc4514_string() for part in name.rdns) for name in (parsed.subject, parsed.issuer)
+        )
+        ends = parsed.not_valid_after_utc.replace(tzinfo=None)
+    except (ValueError, TypeError, x509.InvalidVersion):
+        yield Certificate(subject="", ends=None, has_private_key=has_private_key)
+    else:
+        yield Certificate(subject=subject, issuer=issuer, ends=ends, has_private_key=has_private_key)
+
+
+def _is_newer(file: Path, other: Path) -> bool:
+    try:
+        return file.stat().st_mtime_ns > other.stat().st_mtime_ns
+    except OSError:
+        return False
+
+
+def _number(section: ViciMessage, key: str) -> int:
+    number = text(section, key)
+    return int(number) if number.isdecimal() else 0
+
+
+def _length(message: ViciMessage) -> int:
+    keys = message.get("keys")
+    return len(keys) if isinstance(keys, list) else 0

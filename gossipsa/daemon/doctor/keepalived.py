@@ -1,0 +1,175 @@
+"""Finds the addresses that keepalived manages on this host, whether it is MASTER or BACKUP.
+
+Source: keepalived.conf(5).
+"""
+
+from __future__ import annotations
+
+import glob
+import re
+import socket
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from ipaddress import ip_interface
+from pathlib import Path
+
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor.interfaces import InterfaceAddress
+from gossipsa.daemon.doctor.processes import command_lines
+from gossipsa.identifiers import IpAddress
+
+CONFIGURATION_FILES = (
+    Path("/etc/keepalived/keepalived.conf"),
+    Path("/usr/local/etc/keepalived/keepalived.conf"),
+)
+_UNIT_LINK = Path("/etc/systemd/system/multi-user.target.wants/keepalived.service")
+_SYSTEMD = Path("/run/systemd/system")
+_INTERFACES = Path("/sys/class/net")
+_VRRP_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
+"""RFC 5798 section 7.3. With `use_vmac`, the addresses are on an interface that has such a MAC address."""
+_ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
+_DEPTH_MAX = 10
+_WORD = re.compile(r'"[^"]*"|[#!].*|[{}]|[^\s{}#!"]+')
+_DEFINITION = re.compile(r"\s*\$(\w+)\s*=(.*)")
+_PARAMETER = re.compile(r"\$\{(\w+)\}|\$(\w+)")
+_CONDITION = re.compile(r"\s*@(\^?)(\S+)(.*)")
+_FILE_OPTION = re.compile(r"\0(?:-[a-zA-Z]*f\0?|--use-file[=\0])([^\0]+)")
+_ID_OPTION = re.compile(r"\0(?:-i\0?|--config-id[=\0])([^\0]+)")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VrrpAddress:
+    """A virtual address of a VRRP instance."""
+
+    address: IpAddress
+    interface: str = ""
+    instance: str = ""
+    file: Path | None = None
+    """The file that names it; None if only its interface shows that VRRP manages it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Keepalived:
+    """keepalived on one host. The default describes a host without it."""
+
+    addresses: tuple[VrrpAddress, ...] = ()
+    is_running: bool = False
+    starts_at_boot: bool = False
+    """Also true if there is a configuration and no systemd that could tell."""
+    unreadable: tuple[Path, ...] = ()
+
+    @property
+    def is_in_use(self) -> bool:
+        """False once keepalived is stopped and disabled, even if its configuration remains."""
+        return self.is_running or self.starts_at_boot
+
+    def manages(self, address: IpAddress) -> bool:
+        """True if the address is one of its virtual addresses."""
+        return any(each.address == address for each in self.addresses)
+
+
+def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
+    """Read keepalived's configuration, its processes and the interfaces. Never raises.
+
+    Args:
+        host: the addresses that the host has now.
+    """
+    commands = list(command_lines("keepalived"))
+    named = [Path(found[1]) for each in commands if (found := _FILE_OPTION.search(each))]
+    ids = [found[1] for each in commands if (found := _ID_OPTION.search(each))]
+    own_id = ids[0] if ids else socket.gethostname().partition(".")[0]
+    unreadable: list[Path] = []
+    addresses = {
+        each.address: each
+        for file in dict.fromkeys(named or CONFIGURATION_FILES)
+        for each in read_addresses(file, config_id=own_id, unreadable=unreadable)
+    }
+    is_configured = bool(addresses)
+    for own in host:
+        if _text(_INTERFACES / own.interface / "address").startswith(_VRRP_MACS):
+            addresses.setdefault(own.address, VrrpAddress(address=own.address, interface=own.interface))
+    return Keepalived(
+        addresses=tuple(addresses.values()),
+        is_running=bool(commands),
+        starts_at_boot=_UNIT_LINK.is_symlink() if _SYSTEMD.is_dir() else is_configured,
+        unreadable=tuple(unreadable),
+    )
+
+
+def read_addresses(file: Path, *, config_id: str, unreadable: list[Path]) -> list[VrrpAddress]:
+    """The virtual addresses in a keepalived.conf and the files that it includes.
+
+    Args:
+        config_id: selects the lines that start with `@ID` or `@^ID`.
+        unreadable: gets the files that exist but cannot be read.
+    """
+    blocks: list[list[str]] = []
+    previous: list[str] = []
+    interfaces: dict[str, str] = {}
+    found: list[tuple[IpAddress, str, str, Path]] = []
+    for origin, words in _statements(file, config_id, {"_INSTANCE": config_id}, unreadable, 0):
+        instance = blocks[0][1] if blocks and blocks[0][:1] == ["vrrp_instance"] and blocks[0][1:] else ""
+        if words == ["{"]:
+            blocks.append(previous)
+        elif words == ["}"]:
+            del blocks[-1:]
+        elif instance and len(blocks) == 1 and words[0] == "interface":
+            interfaces[instance] = words[-1]
+        elif instance and any(word in _ADDRESS_BLOCKS for word in blocks[-1][:1]):
+            device = words[words.index("dev") + 1] if "dev" in words[:-1] else ""
+            try:
+                found.append((ip_interface(words[0]).ip, device, instance, origin))
+            except ValueError:
+                continue
+        previous = words
+    return [
+        VrrpAddress(address=address, interface=device or interfaces.get(name, ""), instance=name, file=origin)
+        for address, device, name, origin in found
+    ]
+
+
+def _statements(
+    file: Path, config_id: str, parameters: dict[str, str], unreadable: list[Path], depth: int
+) -> Iterator[tuple[Path, list[str]]]:
+    """The words of each line. A brace is a statement of its own."""
+    try:
+        text = file.read_text(errors="replace")
+    except FileNotFoundError:
+        return
+    except OSError:
+        unreadable.append(file)
+        return
+    for written in text.splitlines():
+        line = written
+        if condition := _CONDITION.match(line):
+            line = condition[3] if (condition[2] == config_id) != bool(condition[1]) else ""
+        line = _PARAMETER.sub(lambda each: _expanded(each, parameters), line)
+        if definition := _DEFINITION.match(line):
+            parameters[definition[1]] = definition[2].strip()
+            continue
+        words = [word.strip('"') for word in _WORD.findall(line) if word[0] not in "#!"]
+        if len(words) > 1 and re.fullmatch("include[rmwba]?", words[0]):
+            for each in sorted(glob.glob(str(file.parent / words[1]))) if depth < _DEPTH_MAX else ():
+                yield from _statements(Path(each), config_id, parameters, unreadable, depth + 1)
+            continue
+        for part in re.split(r"([{}])", " ".join(words)):
+            if part.strip():
+                yield file, part.split()
+
+
+def _expanded(use: re.Match[str], parameters: dict[str, str]) -> str:
+    is_definition = use.string[use.end() :].lstrip().startswith("=")
+    return use[0] if is_definition else parameters.get(use[1] or use[2], use[0])
+
+
+def _text(file: Path) -> str:
+    try:
+        return file.read_text(errors="replace")
+    except OSError:
+        return ""
+
+
+def is_moved(address: IpAddress, configuration: Configuration) -> bool:
+    """True for a service address, and for an address that is linked to one."""
+    linked = configuration.address_means.linked.values()
+    return configuration.gateway.addresses.can_hold(address) or any(address in each for each in linked)

@@ -1,0 +1,68 @@
+"""Checks the mesh and the clients, by the status that the running daemons report. No IO."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from gossipsa.daemon.doctor.comparison import compare as compare  # noqa: PLC0414
+from gossipsa.daemon.health.conditions import Condition, Severity
+from gossipsa.daemon.health.summary import status_reasons
+from gossipsa.examination import Check, Finding, problem, warning
+from gossipsa.plain_text import plural
+from gossipsa.status import GatewayStatus, Happening
+from gossipsa.wire.levels import OLDEST_LEVEL
+
+
+def check_mesh(status: GatewayStatus) -> Iterator[Finding]:
+    """Check this gateway's view of the mesh, and its own clients."""
+    yield from check_statuses([status])
+    yield from check_refusals(status)
+
+
+def check_statuses(statuses: Sequence[GatewayStatus]) -> Iterator[Finding]:
+    """The reasons of the health summary, as findings. The first status is this gateway's."""
+    for reason in status_reasons(statuses):
+        if reason.condition is not Condition.NOT_CHECKED:
+            found = warning if reason.severity is Severity.WARNING else problem
+            for name in reason.gateways:
+                gateway = "" if name == statuses[0].name else name
+                yield found(reason.check, reason.cause, reason.remedy, gateway=gateway)
+
+
+def check_upgrade(status: GatewayStatus) -> Iterator[Finding]:
+    """For a mesh that still accepts version 0.1.0: advise ending the upgrade if no such gateway is left."""
+    members = [member for member in status.members if member.state != "left"]
+    if members and all(member.level > OLDEST_LEVEL for member in members):
+        yield warning(
+            Check.IDENTITY,
+            "no gateway runs version 0.1.0, but the mesh still accepts that version's weaker handshake",
+            "unless you may need to downgrade, run `gossipsa authority end-upgrade`, then "
+            "`gossipsa trust FILE` on any gateway",
+        )
+
+
+def check_paths(events: Iterable[Happening]) -> Iterator[Finding]:
+    """Report paths between gateways on which large packets were lost, by the events of the last hour."""
+    stuck = {(event.own, event.gateway) for event in events if event.event == "stream-stuck"}
+    for own, gateway in sorted(stuck):
+        yield warning(
+            Check.MTU,
+            f"the path to {gateway} drops large packets (path MTU discovery fails), which delays replication",
+            "allow ICMP `fragmentation needed` and `packet too big`, or lower the MTU at both ends",
+            gateway=own,
+        )
+
+
+def check_refusals(status: GatewayStatus) -> Iterator[Finding]:
+    """Report the standbys that could not take over some of this gateway's clients."""
+    own = [client for client in status.clients if client.role == "owner"]
+    reasons = Counter(refusal for client in own for refusal in client.refusals.items())
+    for (gateway, reason), count in sorted(reasons.items()):
+        word, _, particulars = reason.partition(": ")
+        yield warning(
+            Check.CLIENTS,
+            f"cannot take over {plural(count, 'client')} of {status.name}: {particulars or word}",
+            f"see `{word}` in docs/troubleshooting.md",
+            gateway=gateway,
+        )

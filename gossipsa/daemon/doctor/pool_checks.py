@@ -1,0 +1,127 @@
+"""Checks the pools of virtual IPs of one gateway. No IO."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from ipaddress import ip_network
+
+from gossipsa.backends.strongswan.charon_configuration import Source
+from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan.pool_listing import HA_POOLS, Pool
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.daemon.doctor.charon_facts import CharonFacts
+from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT
+from gossipsa.examination import Check, Finding, named, problem, warning
+
+
+def pools_in_use(charon: CharonFacts) -> tuple[Pool, ...]:
+    """The pools that charon may lease from. A connection that is in no file may use any pool."""
+    may_use_any = bool(charon.unexplained_connections)
+    return tuple(pool for pool in charon.all_pools if pool.connections or may_use_any)
+
+
+def check_pools(charon: CharonFacts) -> Iterator[Finding]:
+    """Check that each pool has free addresses, and cannot lease the address of a client that failed over.
+
+    A pool of one address is the fixed address of one client, and needs neither.
+    """
+    for name in charon.full_pools:
+        if name not in charon.pools or charon.pools[name].size > 1:
+            yield problem(
+                Check.POOLS,
+                f"pool {name!r} has no address left: new clients get INTERNAL_ADDRESS_FAILURE",
+                "enlarge it in swanctl.conf, and run `swanctl --load-pools`",
+            )
+    for pool in pools_in_use(charon):
+        if pool.source in (Source.SWANCTL, Source.IPSEC_CONF) and pool.size > 1:
+            yield problem(
+                Check.POOLS,
+                f"pool {pool.name!r} of {pool.file or pool.source} forgets its leases when charon restarts, "
+                "and gossipsa cannot reserve addresses in it: after a failover, a new client can get the "
+                "virtual IP of a client that moved",
+                _conversion(charon, pool),
+            )
+        elif pool.source is Source.HA and not pool.size:
+            yield problem(
+                Check.POOLS,
+                f"{HA_POOLS}{pool.name} is {pool.addresses!r}, which is not a network",
+                "write it as a network, such as 10.99.1.0/24",
+            )
+        elif pool.source is Source.UNDEFINED and charon.has_known_settings:
+            yield problem(
+                Check.POOLS,
+                f"pool {pool.name!r} of connection {named(pool.connections)} is not defined or not loaded: "
+                "clients get no virtual IP from it",
+                f"define it as {HA_POOLS}{pool.name} in strongswan.conf, or correct the name",
+            )
+        if pool.source in (Source.HA, Source.IPSEC_CONF) and 1 < pool.size <= charon.ike_sas:
+            yield warning(
+                Check.POOLS,
+                f"pool {pool.name!r} may be full: it has {pool.size} addresses, and charon has at least as "
+                "many IKE_SAs",
+                "enlarge it if charon's log shows INTERNAL_ADDRESS_FAILURE",
+            )
+
+
+def _conversion(charon: CharonFacts, pool: Pool) -> str:
+    """The steps that remain to replace a pool with one of the `ha` plugin."""
+    successors = (
+        each.name
+        for each in charon.all_pools
+        if each.source is Source.HA
+        and (each.name == pool.name or any(a.overlaps(b) for a in each.networks for b in pool.networks))
+    )
+    name = next(successors, None)
+    if name is None:
+        return f"make it a pool of the `ha` plugin: {RUN_INIT}, which prints the steps (`--pool`)"
+    if pool.source is Source.IPSEC_CONF:
+        edit = f"replace {pool.addresses} with %{name} in {pool.file}, and "
+    elif pool.file is not None:
+        edit = f"delete the section `{pool.name}` under `pools` in {pool.file}, use `pools = {name}`, and "
+    else:
+        edit = ""
+    return f"the `ha` plugin's pool {name!r} replaces it: {edit}{RESTART_CHARON}"
+
+
+def check_ha_pools(ours: CharonSettings, settings: Mapping[str, str]) -> Iterator[Finding]:
+    """Check that gossipsa knows each pool of the `ha` plugin: it opens only those."""
+    unknown = []
+    for name, value in settings.items():
+        try:
+            if name.startswith(HA_POOLS) and ip_network(value, strict=False) not in ours.address_pools:
+                unknown.append(value)
+        except ValueError:
+            continue
+    if unknown:
+        yield problem(
+            Check.POOLS,
+            f"charon leases from {named(sorted(unknown))}, which is missing from gossipsa's configuration: "
+            "gossipsa neither enables the pool nor reserves addresses in it",
+            "list the same networks in ike.address_pools of gossipsa.toml, and restart gossipsa",
+        )
+    opens_itself = is_enabled(settings.get("charon.plugins.ha.monitor"), default=True) or settings.get(
+        "charon.plugins.ha.autobalance", "0"
+    ) not in ("", "0")
+    if not opens_itself and any(name.startswith(HA_POOLS) for name in settings):
+        yield warning(
+            Check.POOLS,
+            "if charon starts while gossipsa is not running, the pools of its `ha` plugin lease no address",
+            f"{RUN_INIT} to add the settings that let charon enable the pools by itself",
+        )
+
+
+def check_routes(pools: Mapping[str, Pool], *, unreachable: Collection[str]) -> Iterator[Finding]:
+    """Check that packets for clients have a route. Linux looks for one before it applies IPsec policies.
+
+    Args:
+        unreachable: the first addresses of the pools to which the host has no route.
+    """
+    for name, pool in sorted(pools.items()):
+        if pool.base in unreachable:
+            yield problem(
+                Check.POOLS,
+                f"the host has no route to pool {name!r}, and charon installs none (install_routes = no): "
+                "packets for clients are dropped",
+                f"run `ip route add NETWORK dev INTERFACE` with the network around {pool.base} and the "
+                "interface that leads to the clients",
+            )

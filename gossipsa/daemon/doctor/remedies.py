@@ -1,0 +1,15 @@
+"""Wording that the remedies of several checks share."""
+
+from __future__ import annotations
+
+from gossipsa.daemon.doctor.charon_facts import CharonFacts
+
+FILE_OF_INIT = "gossipsa.conf"
+"""The file in strongswan.d that `gossipsa init` writes."""
+RUN_INIT = "run `gossipsa init` again"
+RESTART_CHARON = "restart charon (this disconnects its clients)"
+
+
+def reload_command(charon: CharonFacts, connection: str) -> str:
+    """The command that makes charon read a changed connection."""
+    return "ipsec reload" if charon.is_from_ipsec_conf(connection) else "swanctl --load-all"

@@ -1,0 +1,126 @@
+"""The conditions that the health summary reports. This is the only place that assigns their severities."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from gossipsa.examination import Check
+
+
+class Severity(StrEnum):
+    """How serious a condition is, the most serious first."""
+
+    CRITICAL = "critical"
+    """Clients are without service, or none of a gateway's clients could fail over, or that is imminent."""
+    DEGRADED = "degraded"
+    """A gateway is down, some clients would not fail over, or this could not be checked."""
+    WARNING = "warning"
+    """Failover works, but something needs attention. The state stays `healthy`."""
+
+
+class Condition(StrEnum):
+    """The kinds of reasons. Scripts and alert rules can rely on these names."""
+
+    CLIENTS_NOT_SERVED = "clients-not-served"
+    """Clients of a gateway that is down could not be taken over."""
+    ADDRESS_NOT_SERVED = "address-not-served"
+    """No gateway holds a service address."""
+    IDENTITY_REFUSED = "identity-refused"
+    """A gateway is excluded from the mesh: its mesh identity has expired, is revoked, or is used twice."""
+    NO_STANDBY = "no-standby"
+    """A gateway cannot reach any other gateway."""
+    GATEWAY_FAULT = "gateway-fault"
+    """A fault in a gateway's configuration, kernel or charon prevents failover."""
+    IDENTITY_EXPIRES_NOW = "identity-expires-now"
+    """A mesh identity expires within 3 days."""
+    GATEWAY_DOWN = "gateway-down"
+    """A gateway has been declared dead."""
+    FAILOVER_IN_PROGRESS = "failover-in-progress"
+    """Clients of a gateway that is down are being taken over."""
+    CLIENTS_UNPROTECTED = "clients-unprotected"
+    """Some clients would not fail over."""
+    ADDRESS_UNPROTECTED = "address-unprotected"
+    """No standby would take over a service address."""
+    VIRTUAL_IP_CONFLICT = "virtual-ip-conflict"
+    """Two clients have the same virtual IP."""
+    CHECK_PROBLEM = "check-problem"
+    """Another check of `gossipsa doctor` found a problem."""
+    NOT_CHECKED = "not-checked"
+    """Something that failover depends on could not be checked."""
+    GATEWAY_SUSPECTED = "gateway-suspected"
+    """A gateway has just missed a probe. It either answers again or is declared dead within moments."""
+    GATEWAY_FLAPPING = "gateway-flapping"
+    """A gateway has failed and returned repeatedly."""
+    PATH_BLOCKED = "path-blocked"
+    """UDP or TCP is blocked between two gateways that are both up."""
+    IDENTITY_EXPIRES = "identity-expires"
+    """A mesh identity expires within 30 days."""
+    FEW_REPLICAS = "few-replicas"
+    """Clients are protected, but by fewer replicas than are configured and available."""
+    DRAINING = "draining"
+    """An operator has drained a gateway."""
+    OLDER_RELEASE = "older-release"
+    """A gateway runs an older version of gossipsa."""
+    CHECK_WARNING = "check-warning"
+    """A check of `gossipsa doctor` gave a warning."""
+
+    @property
+    def severity(self) -> Severity:
+        """The severity of this condition, wherever it is shown."""
+        if self in _CRITICAL:
+            return Severity.CRITICAL
+        return Severity.DEGRADED if self in _DEGRADED else Severity.WARNING
+
+
+_CRITICAL = frozenset(
+    {
+        Condition.CLIENTS_NOT_SERVED,
+        Condition.ADDRESS_NOT_SERVED,
+        Condition.IDENTITY_REFUSED,
+        Condition.IDENTITY_EXPIRES_NOW,
+        Condition.NO_STANDBY,
+        Condition.GATEWAY_FAULT,
+    }
+)
+_DEGRADED = frozenset(
+    {
+        Condition.GATEWAY_DOWN,
+        Condition.FAILOVER_IN_PROGRESS,
+        Condition.CLIENTS_UNPROTECTED,
+        Condition.ADDRESS_UNPROTECTED,
+        Condition.VIRTUAL_IP_CONFLICT,
+        Condition.CHECK_PROBLEM,
+        Condition.NOT_CHECKED,
+    }
+)
+
+
+class Reason(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing that is wrong or needs attention, and what to do about it."""
+
+    condition: Condition
+    """The kind of reason."""
+    severity: Severity
+    """`critical`, `degraded` or `warning`. It follows from `condition`."""
+    check: Check
+    """The subject under which `gossipsa doctor` lists it."""
+    gateways: tuple[str, ...]
+    """The gateways concerned. A reason that applies to several gateways is listed once."""
+    cause: str
+    """What is wrong. The wording may change between versions."""
+    remedy: str
+    """What to do; may be empty."""
+
+
+def reason(condition: Condition, check: Check, gateway: str, cause: str, remedy: str) -> Reason:
+    """A reason about one gateway, or about none in particular if `gateway` is empty."""
+    return Reason(
+        condition=condition,
+        severity=condition.severity,
+        check=check,
+        gateways=(gateway,) if gateway else (),
+        cause=cause,
+        remedy=remedy,
+    )

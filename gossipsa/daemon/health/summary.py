@@ -1,0 +1,246 @@
+"""Computes the health summary: one state, one line of text, and the reasons with their remedies."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from enum import StrEnum
+
+import msgspec
+from msgspec.structs import replace
+
+from gossipsa.daemon.health.client_reasons import (
+    count_protected,
+    protection_reasons,
+    stranded_reasons,
+    takeover_reasons,
+    unserved_reasons,
+)
+from gossipsa.daemon.health.conditions import Condition, Reason, Severity, reason
+from gossipsa.daemon.health.gateway_reasons import (
+    UP_STATES,
+    mesh_reasons,
+    own_reasons,
+    partition_reasons,
+    peers,
+)
+from gossipsa.examination import Check, Finding
+from gossipsa.plain_text import form_for, plural
+from gossipsa.status import GatewayStatus, Unserved
+
+_ESSENTIAL = (Check.CONFIGURATION, Check.IDENTITY, Check.KERNEL, Check.CHARON)
+"""A problem with one of these affects all clients of a gateway."""
+_SKIPPED = "not checked"
+"""How the cause begins if a daemon reports a required check that could not run: see `as_warnings`."""
+_UNRELIABLE_VERSION = "0.1.0"
+"""What version 0.2.0 reports as its version. It counts clients behind a NAT as protected, for example."""
+_HEADLINES = {
+    Condition.CLIENTS_NOT_SERVED: "clients without service",
+    Condition.ADDRESS_NOT_SERVED: "service address down",
+    Condition.IDENTITY_REFUSED: "mesh identity refused",
+    Condition.IDENTITY_EXPIRES_NOW: "mesh identity about to expire",
+    Condition.NO_STANDBY: "no standby",
+    Condition.GATEWAY_FAULT: "gateway fault",
+    Condition.FAILOVER_IN_PROGRESS: "failover in progress",
+    Condition.CLIENTS_UNPROTECTED: "unprotected clients",
+    Condition.ADDRESS_UNPROTECTED: "service address without standby",
+    Condition.VIRTUAL_IP_CONFLICT: "duplicate virtual IP",
+    Condition.CHECK_PROBLEM: "failed checks",
+    Condition.NOT_CHECKED: "incomplete checks",
+}
+
+
+class State(StrEnum):
+    """The overall state: the severity of the most serious reason. Warnings alone leave it `healthy`."""
+
+    HEALTHY = "healthy"
+    DEGRADED = "degraded"
+    CRITICAL = "critical"
+
+
+class Health(msgspec.Struct, frozen=True, kw_only=True):
+    """The health summary."""
+
+    state: State
+    """`healthy`, `degraded` or `critical`."""
+    summary: str
+    """One line for people, such as `Degraded: 4 of 5 gateways up, 60 of 60 clients protected`."""
+    scope: str
+    """`gateway` if only this gateway's own clients and checks are covered; otherwise `mesh`."""
+    gateways_up: int = 0
+    """The gateways that are up, including this one."""
+    gateways: int = 0
+    """The gateways of the mesh, including this one, but not those that have left."""
+    clients: int = 0
+    """The clients served by the gateways that are covered."""
+    protected: int = 0
+    """The clients that are known to be protected. A client that has just connected is in neither count."""
+    unprotected: int = 0
+    """The clients that are known to be unprotected."""
+    reasons: tuple[Reason, ...] = ()
+    """What is wrong or needs attention, the most serious first."""
+
+    def worst(self, gateway: str) -> Severity | None:
+        """The severity of the most serious reason that concerns a gateway."""
+        return next((each.severity for each in self.reasons if gateway in each.gateways), None)
+
+
+def assess(
+    status: GatewayStatus | None,
+    *,
+    others: Sequence[GatewayStatus] | None = None,
+    unserved: Iterable[Unserved] | None = None,
+    findings: Iterable[Finding] | None = None,
+    unchecked: Iterable[Reason] = (),
+) -> Health:
+    """The health summary of one gateway, or of the mesh.
+
+    Args:
+        status: of the gateway that was asked; None if its daemon does not answer.
+        others: of the other gateways that answered; None if they were not asked.
+        unserved: all gateways' reports about the clients of dead gateways; None if they were not asked.
+        findings: fresh results of `gossipsa doctor`. They replace the older ones in the statuses.
+        unchecked: what the caller could not check: see `not_checked_reason`.
+    """
+    statuses = () if status is None else (status, *(others or ()))
+    if findings is None:
+        found = [_of_finding(finding, each.name) for each in statuses for finding in each.findings]
+    else:
+        found = [_of_finding(finding, status.name if status else "") for finding in findings]
+    if status is None:
+        # Without a daemon nothing fails over, whatever the problem is.
+        found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
+    unchecked = (*unchecked, *_older_reports(others or ()))
+    explained = {
+        name
+        for each in found
+        if (each.check, each.condition) == (Check.CHARON, Condition.GATEWAY_FAULT)
+        for name in each.gateways
+    }
+    reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
+    counts = [count_protected(each) for each in statuses]
+    members = [member for member in peers(status) if member.state != "left"] if status else []
+    health = Health(
+        state=_state(reasons),
+        summary="",
+        scope="gateway" if others is None else "mesh",
+        gateways_up=bool(status) + sum(member.state in UP_STATES for member in members),
+        gateways=bool(status) + len(members),
+        clients=sum(each.owned for each in statuses),
+        protected=sum(protected for protected, _ in counts),
+        unprotected=sum(unprotected for _, unprotected in counts),
+        reasons=reasons,
+    )
+    return replace(health, summary=_summary(health, status))
+
+
+def status_reasons(
+    statuses: Sequence[GatewayStatus],
+    *,
+    unserved: Iterable[Unserved] | None = None,
+    explained: Container[str] = (),
+) -> Iterator[Reason]:
+    """The reasons that follow from the statuses, without their findings. The first one's view counts.
+
+    Args:
+        explained: gateways for which a finding already says what is wrong with charon.
+    """
+    if not statuses:
+        return
+    yield from mesh_reasons(statuses[0])
+    yield from partition_reasons(statuses)
+    yield from stranded_reasons(statuses)
+    answering = {status.name for status in statuses}
+    for member in peers(statuses[0]):
+        if member.draining and member.state in UP_STATES and member.name not in answering:
+            remedy = "run `gossipsa undrain` there when the maintenance is finished"
+            cause = "drained or draining: it takes over no clients"
+            yield reason(Condition.DRAINING, Check.MESH, member.name, cause, remedy)
+    for status in statuses:
+        yield from own_reasons(status)
+        yield from protection_reasons(status)
+        if status.rehearsal is not None and status.rehearsal.obstacle and status.name not in explained:
+            cause = f"no client can fail over: {status.rehearsal.obstacle.partition(': ')[2]}"
+            remedy = "run `gossipsa doctor` there"
+            yield reason(Condition.GATEWAY_FAULT, Check.CHARON, status.name, cause, remedy)
+        if unserved is None:
+            yield from takeover_reasons(status)
+    if unserved is not None:
+        yield from unserved_reasons(statuses[0], unserved)
+
+
+def not_checked_reason(gateway: str, cause: str, remedy: str, *, check: Check = Check.CLIENTS) -> Reason:
+    """Says that something could not be checked, which keeps the state from being `healthy`."""
+    return reason(Condition.NOT_CHECKED, check, gateway, cause, remedy)
+
+
+def _older_reports(others: Iterable[GatewayStatus]) -> Iterator[Reason]:
+    for status in others:
+        if status.version == _UNRELIABLE_VERSION and status.owned:
+            cause = "runs version 0.2.0, which does not fully check whether its clients are protected"
+            yield not_checked_reason(status.name, cause, "upgrade it")
+
+
+def _of_finding(finding: Finding, examined: str) -> Reason:
+    if finding.severity == "problem":
+        condition = Condition.GATEWAY_FAULT if finding.check in _ESSENTIAL else Condition.CHECK_PROBLEM
+    else:
+        condition = Condition.NOT_CHECKED if finding.cause.startswith(_SKIPPED) else Condition.CHECK_WARNING
+    return reason(condition, finding.check, finding.gateway or examined, finding.cause, finding.remedy)
+
+
+def _as_fault(found: Reason) -> Reason:
+    if found.condition is not Condition.CHECK_PROBLEM:
+        return found
+    return replace(found, condition=Condition.GATEWAY_FAULT, severity=Condition.GATEWAY_FAULT.severity)
+
+
+def _merged(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
+    """Each distinct reason once, with all its gateways, in an order that does not depend on the input's."""
+    gateways: dict[Reason, set[str]] = {}
+    for each in reasons:
+        gateways.setdefault(replace(each, gateways=()), set()).update(each.gateways)
+    merged = [replace(each, gateways=tuple(sorted(names))) for each, names in gateways.items()]
+    conditions, checks = list(Condition), list(Check)
+    merged.sort(
+        key=lambda it: (conditions.index(it.condition), checks.index(it.check), it.gateways, it.cause)
+    )
+    return tuple(merged)
+
+
+def _state(reasons: Iterable[Reason]) -> State:
+    severities = {each.severity for each in reasons}
+    if Severity.CRITICAL in severities:
+        return State.CRITICAL
+    return State.DEGRADED if Severity.DEGRADED in severities else State.HEALTHY
+
+
+def _summary(health: Health, status: GatewayStatus | None) -> str:
+    conditions = dict.fromkeys(each.condition for each in health.reasons)
+    if health.unprotected:
+        # The count of clients says it already.
+        conditions.pop(Condition.CLIENTS_UNPROTECTED, None)
+    parts = [_HEADLINES[each] for each in conditions if each in _HEADLINES][:1]
+    if status is None:
+        parts = ["no status from gossipsa on this gateway"]
+    else:
+        has_left = sum(member.state == "left" for member in peers(status))
+        up = f"{health.gateways_up} of {plural(health.gateways, 'gateway')} up"
+        counts = [f"{up} ({has_left} stopped or removed)" if has_left else up, _clients(health)]
+        parts = [*parts, *counts] if health.state is State.CRITICAL else [*counts, *parts]
+    if warnings := sum(each.severity is Severity.WARNING for each in health.reasons):
+        parts.append(plural(warnings, "warning"))
+    return f"{health.state.capitalize()}: {', '.join(parts)}"
+
+
+def _clients(health: Health) -> str:
+    total = health.clients
+    noun = f"{'local ' if health.scope == 'gateway' else ''}{form_for(total, 'client')}"
+    if not total:
+        return f"no {noun}"
+    if health.unprotected:
+        return f"{health.unprotected} of {total} {noun} unprotected"
+    if health.protected < total:
+        return (
+            f"{health.protected} of {total} {noun} protected ({total - health.protected} not confirmed yet)"
+        )
+    return f"{total} of {total} {noun} protected"

@@ -1,1 +1,0 @@
-"""Ways that clients keep open through their NATs, from gateways that would take them over."""

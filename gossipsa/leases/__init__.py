@@ -1,1 +1,0 @@
-"""Virtual addresses that must not be leased again."""

@@ -1,1 +1,0 @@
-"""Whether clients could be taken over, before any has to be."""

@@ -1,1 +1,0 @@
-"""What an earlier boot of this gateway has left."""
