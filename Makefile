@@ -28,7 +28,7 @@ endurance: $(STAMP)
 
 # The live page in a real Chromium: needs Debian's package chromium-driver.
 browser: $(STAMP)
-	$(BIN)/pytest -m long tests/page
+	$(BIN)/pytest -m long tests/cli/web
 
 bench: $(STAMP)
 	$(BIN)/python -m tests.bench

@@ -12,16 +12,17 @@ settings.register_profile("explore", deadline=None, suppress_health_check=[Healt
 settings.register_profile("gossipsa", settings.get_profile("explore"), derandomize=True)
 settings.load_profile("gossipsa")
 
-_ALONE = frozenset({"bench", "daemon", "demo", "kernel", "lab", "strongswan"})
-"""Directories whose tests run daemons or kernels, and so run one at a time."""
-_VIRTUAL_TIME = frozenset(
-    {
-        *("addresses", "calls", "doors", "guards", "hostile", "ikev2", "ipsec", "leases", "message_ids"),
-        *("movability", "moves", "replication", "restart", "sim", "swim", "takeover", "tickets", "vectors"),
-        "wire",
-    }
-)
-"""Directories whose tests never wait for a real clock, so their result does not depend on the load."""
+_PARALLEL, _ALONE, _VIRTUAL_TIME = "", "alone", "virtual_time"
+_MARKERS = {
+    # These run daemons or kernels, so they run one at a time.
+    **dict.fromkeys(("backends/install", "backends/kernel", "backends/strongswan"), _ALONE),
+    **dict.fromkeys(("bench", "cli/demo", "daemon", "lab"), _ALONE),
+    **dict.fromkeys(("daemon/doctor", "daemon/health", "daemon/settings"), _PARALLEL),
+    # These never wait for a real clock, so their result does not depend on the load.
+    **dict.fromkeys(("backends/guards", "core", "hostile", "ikev2", "ipsec", "sim"), _VIRTUAL_TIME),
+    **dict.fromkeys(("vectors", "wire"), _VIRTUAL_TIME),
+}
+"""The marker for the tests below each directory. The longest matching path counts."""
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
 
 
@@ -32,8 +33,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark tests by their directory."""
     for item in items:
-        directory = item.path.relative_to(Path(__file__).parent).parts[0]
-        if directory in _ALONE:
-            item.add_marker("alone")
-        elif directory in _VIRTUAL_TIME and item.path.name not in _WITH_REAL_TIMEOUTS:
-            item.add_marker("virtual_time")
+        directories = map(str, item.path.relative_to(Path(__file__).parent).parents)
+        marker = next((_MARKERS[each] for each in directories if each in _MARKERS), _PARALLEL)
+        if marker and item.path.name not in _WITH_REAL_TIMEOUTS:
+            item.add_marker(marker)

@@ -30,9 +30,9 @@ from gossipsa.daemon import batch_size
 from gossipsa.daemon.installer import BATCH_MAX, TOLD_AT_ONCE_MAX
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState, Identity
+from tests.backends.strongswan import real_charon
 from tests.bench.state.clients import make_client
 from tests.bench.takeover.measure import BenchError, cpu_s
-from tests.strongswan import real_charon
 
 SIZES = (1_000, 10_000)
 _GATEWAY = Endpoint(IPv4Address(real_charon.GATEWAY_ADDRESS), 4500)

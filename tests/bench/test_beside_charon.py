@@ -4,8 +4,8 @@ import io
 
 from rich.console import Console
 
+from tests.backends.strongswan.real_charon import needs_charon
 from tests.bench.beside_charon import charon_table, measure
-from tests.strongswan.real_charon import needs_charon
 
 
 @needs_charon

@@ -7,7 +7,7 @@ import pytest
 
 from gossipsa.cli.client_account import prospects
 from gossipsa.cli.found_client import FoundClient
-from tests.test_cli import STATUS
+from tests.cli.test_cli import STATUS
 
 
 @pytest.mark.parametrize(("nat", "is_warned"), [("closed", True), ("open", False), ("", False)])

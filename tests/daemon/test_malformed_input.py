@@ -31,9 +31,9 @@ from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.daemon.admin_client import ask_daemon
 from gossipsa.daemon.mesh_questions import MeshQuestions
 from gossipsa.wire.codec import encode
+from tests.cli.web.told_mesh import ToldMesh
 from tests.daemon.recorders import make_client
 from tests.daemon.test_three_gateways import Mesh, running_mesh, until
-from tests.page.told_mesh import ToldMesh
 
 pytestmark = pytest.mark.alone
 

@@ -68,12 +68,12 @@ from gossipsa.seeds import parse_seed
 from gossipsa.wire.codec import encode
 from gossipsa.wire.text_form import TextKind, to_text
 from tests.authorities import TRUST, identity_of
+from tests.backends.kernel.xfrm.vectors import read_vectors
+from tests.backends.strongswan.capture import FORMATS, capture_lines, fixed_capture_lines
+from tests.backends.strongswan.test_sa_listing import listed_sa
 from tests.client_states import make_client_state
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of
-from tests.kernel.xfrm.vectors import read_vectors
-from tests.strongswan.capture import FORMATS, capture_lines, fixed_capture_lines
-from tests.strongswan.test_sa_listing import listed_sa
 
 _HA_BYTES_MAX = 65_507
 _NETLINK_BYTES_MAX = 64 * 1024

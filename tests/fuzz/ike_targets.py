@@ -28,10 +28,10 @@ from gossipsa.ipsec.traffic_selector import (
 )
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.client_states import make_child
+from tests.core.failover.test_expected_requests import EXPECTED, Taker, request
+from tests.core.failover.test_lost_requests import SPOKE_NS, Restart
+from tests.core.failover.test_stray_clients import Keeper
 from tests.fuzz.target import Target, name_of
-from tests.message_ids.test_expected_requests import EXPECTED, Taker, request
-from tests.message_ids.test_lost_requests import SPOKE_NS, Restart
-from tests.moves.test_stray_clients import Keeper
 from tests.vectors.strongswan_capture import captured_packets
 from tests.vectors.strongswan_keys import children, ike_keys
 

@@ -7,7 +7,7 @@ import socket
 import sys
 from pathlib import Path
 
-from tests.addresses.cloud import PROGRAM, TOKEN, Cloud
+from tests.core.addresses.cloud import PROGRAM, TOKEN, Cloud
 from tests.lab import topology
 from tests.lab.namespaces import socket_in
 

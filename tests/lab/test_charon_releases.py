@@ -11,7 +11,7 @@ from tests.lab import systems
 pytestmark = pytest.mark.lab
 
 _REPOSITORY = Path(__file__).resolve().parents[2]
-_TESTS = ("tests/strongswan/test_real_charon.py", "tests/strongswan/test_address_pools.py")
+_TESTS = ("tests/backends/strongswan/test_real_charon.py", "tests/backends/strongswan/test_address_pools.py")
 _TIMEOUT_S = 300
 
 
@@ -23,7 +23,7 @@ def test_the_adapter_works_beside_this_charon(name: str) -> None:
     pytest_there = [system.python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-rs", *_TESTS]
     script = f'cd {shlex.quote(str(_REPOSITORY))} && exec "$@"'
     command = system.command(
-        ["sh", "-c", script, "sh", *pytest_there, "tests/strongswan/test_real_charon.py"],
+        ["sh", "-c", script, "sh", *pytest_there, "tests/backends/strongswan/test_real_charon.py"],
         shared=[_REPOSITORY],
     )
     # The tests mount something themselves, which takes a root directory that is a mount.

@@ -15,9 +15,9 @@ for module in pkgutil.walk_packages(gossipsa.__path__, "gossipsa."):
         importlib.import_module(module.name)
 """
 TESTS = (
-    "tests/test_config.py",
-    "tests/test_stored_formats.py",
-    "tests/address_means",
+    "tests/daemon/settings/test_config.py",
+    "tests/releases/test_stored_formats.py",
+    "tests/backends/addresses",
     "tests/wire/test_noise.py",
 )
 

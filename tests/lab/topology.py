@@ -28,7 +28,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from tests.guards.kernel_state import REMOVE_GUARDS
+from tests.backends.guards.kernel_state import REMOVE_GUARDS
 from tests.lab.namespaces import socket_in
 
 # netdevice(7): an interface's name and its flags. Python has no name for the request that sets them.

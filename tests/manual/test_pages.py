@@ -12,7 +12,7 @@ from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.cli.new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.drill import DEPLOYMENTS
-from tests.test_operator_pages import PAGES as OPERATOR_PAGES
+from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = {page.relative_to(DOCS).with_suffix("").as_posix(): page for page in sorted(DOCS.rglob("*.md"))}

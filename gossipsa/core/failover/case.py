@@ -8,7 +8,7 @@ A `Case` is divided into regions, each a class that answers one question:
     What do IKE daemon and kernel have?   `installed`
     Which IKE requests are expected?      `ike_window` and `behind`
 
-Any part may read the fields, but only a region's own methods assign them (tests/takeover/test_writers.py
+Any part may read the fields, but only a region's own methods assign them (tests/core/failover/test_writers.py
 checks this). The state of a takeover, a move or an ownership is reset here when that ends, so no other part
 has to clean up. A copy with no pending work has no case; it stays packed in the store.
 """

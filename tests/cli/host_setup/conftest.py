@@ -1,0 +1,105 @@
+"""A gateway as its operator left it, in a network namespace, with strongSwan's files in a directory."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor import keepalived
+from tests.backends.strongswan.real_charon import CHARON, network_namespace
+from tests.cli.test_enrolment import Operator
+
+PLUGINS = "random nonce aes sha1 sha2 hmac kdf curve25519 kernel-netlink socket-default attr ha vici"
+_LINKS = """link add wan type veth peer name lan
+address add 192.0.2.10/24 dev wan
+address add 10.0.0.10/24 dev lan
+link set wan up
+link set lan up
+route add default via 192.0.2.1
+"""
+
+
+class Gateway:
+    """The host, and the commands that its operator types."""
+
+    def __init__(self, directory: Path, operator: Operator) -> None:
+        self.directory = directory
+        self.operator = operator
+        self.config = operator.config("a")
+        self.charon_file = directory / "strongswan.d/gossipsa.conf"
+        self._vici = directory / "run/charon.vici"
+        self._charon: subprocess.Popen[bytes] | None = None
+        self.load(PLUGINS)
+
+    def load(self, plugins: str) -> None:
+        """Write strongswan.conf with this list of plugins."""
+        self.write(
+            "strongswan.conf",
+            f"charon {{\n load = {plugins}\n plugins {{ vici {{ socket = unix://{self._vici} }} }}\n}}\n"
+            "swanctl { load = random }\ninclude strongswan.d/*.conf\n",
+        )
+
+    def write(self, name: str, text: str) -> None:
+        (self.directory / name).parent.mkdir(exist_ok=True)
+        (self.directory / name).write_text(text)
+
+    def init(self, arguments: str = "", *, status: int = 0) -> str:
+        """Run `gossipsa init`. Returns its standard error."""
+        given = ("--config", self.config, "--name", "a", *shlex.split(arguments))
+        assert self.operator.type("init", *given) == status, self.operator.said
+        return self.operator.said
+
+    @property
+    def configuration(self) -> Configuration:
+        return load_configuration(self.config)
+
+    @property
+    def settings(self) -> dict[str, str]:
+        return read_settings()
+
+    def restart_charon(self) -> None:
+        """Start or restart a real charon, and load swanctl.conf if there is one."""
+        self.stop_charon()
+        run = self._vici.parent
+        run.mkdir(exist_ok=True)
+        log = self.directory / "charon.log"
+        with log.open("wb") as output:
+            start = f"mount --bind {run} /run && exec stdbuf -oL {CHARON}"
+            self._charon = subprocess.Popen(["unshare", "--mount", "sh", "-c", start], stdout=output)
+        deadline_s = time.monotonic() + 20
+        while "worker threads" not in log.read_text():
+            assert self._charon.poll() is None, log.read_text()
+            assert time.monotonic() < deadline_s, "charon does not start"
+            time.sleep(0.02)
+        if (self.directory / "swanctl/swanctl.conf").exists():
+            subprocess.run(["swanctl", "--load-all", "--uri", f"unix://{self._vici}"], check=True)
+
+    def stop_charon(self) -> None:
+        if self._charon is not None:
+            self._charon.terminate()
+            self._charon.wait()
+            self._charon = None
+
+
+@pytest.fixture
+def gateway(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Gateway]:
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    monkeypatch.setenv("SWANCTL_DIR", str(tmp_path / "swanctl"))
+    monkeypatch.setattr(keepalived, "CONFIGURATION_FILES", (tmp_path / "keepalived.conf",))
+    monkeypatch.setattr(keepalived, "_SYSTEMD", tmp_path / "no-systemd")
+    with network_namespace():
+        subprocess.run(["ip", "-batch", "-"], input=_LINKS, text=True, check=True)
+        made = Gateway(tmp_path, Operator(tmp_path, capsys))
+        try:
+            yield made
+        finally:
+            made.stop_charon()

@@ -1,0 +1,74 @@
+"""Runs the commands of the operator pages on a mesh of real daemons, in the order of each page."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from gossipsa.core.model.obstacles import Obstacle
+from tests.manual.hosts import Hosts
+
+DOCS = Path(__file__).parents[2] / "docs"
+PAGES = ("monitoring", "troubleshooting", "upgrade", "operations")
+"""`operations` is last, because it removes gateways and replaces the authority."""
+STARTING_POINT = """
+authority$ gossipsa authority init --mesh example
+amsterdam# gossipsa init --site ams1
+authority$ gossipsa authority admit 'gossipsa-request:...'
+amsterdam# gossipsa join 'gossipsa-token:...'
+brussels# gossipsa init --site bru1
+authority$ gossipsa authority admit 'gossipsa-request:...'
+brussels# gossipsa join 'gossipsa-token:...'
+"""
+"""Two gateways in a mesh that still accepts version 0.1.0, so that the upgrade can be ended."""
+NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl ")
+"""These need a client, a charon or a browser, and have tests of their own."""
+
+_BLOCK = re.compile(r"^ *```console\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
+_COMMAND = re.compile(r"^ *([a-z]+)[$#] (.+)$", re.MULTILINE)
+_PATIENCE_S = 20.0
+"""How long a command is retried while an earlier change spreads through the mesh."""
+
+
+def run_commands(hosts: Hosts, text: str) -> None:
+    for host, command in _COMMAND.findall(text):
+        if NOT_RUN.match(command):
+            continue
+        deadline_s = time.monotonic() + _PATIENCE_S
+        while (done := hosts.type(host, command)).returncode != 0:
+            output = f"{host}: {command}\n{done.stdout}\n{done.stderr}"
+            assert "Traceback" not in done.stderr, output
+            assert time.monotonic() < deadline_s, output
+            time.sleep(0.5)
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or shutil.which("nsenter") is None, reason="needs root, for namespaces")
+def test_procedures_work_on_one_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A daemon whose parent is process 1 restarts in place only if it can notify its supervisor.
+    monkeypatch.setenv("NOTIFY_SOCKET", "/run/notify")
+    with Hosts(tmp_path) as hosts:
+        try:
+            run_commands(hosts, STARTING_POINT)
+            for page in PAGES:
+                run_commands(hosts, "".join(_BLOCK.findall((DOCS / f"{page}.md").read_text())))
+            members = hosts.type("brussels", "gossipsa members").stdout
+            authority = hosts.type("authority", "gossipsa authority renew")
+        finally:
+            # `Hosts` does not know the process that `gossipsa restart` has started.
+            hosts.type("brussels", "gossipsa leave; rm -f /run/daemon.pid")
+    assert re.search(r"^amsterdam +alive", members, re.MULTILINE), members
+    assert "frankfurt" not in members
+    assert authority.returncode == 0, authority.stderr
+
+
+def test_every_reason_for_an_unprotected_client_has_a_remedy() -> None:
+    page = (DOCS / "troubleshooting.md").read_text()
+    section = page.partition("\n## Unprotected clients\n")[2].partition("\n## ")[0]
+    rows = re.findall(r"^\| (`[^|]+) \| [^|]+ \| [^|]+ \|$", section, re.MULTILINE)
+    explained = {word for row in rows for word in re.findall(r"`([a-z-]+)`", row)}
+    assert explained == {"no-copy", *(obstacle.value for obstacle in Obstacle)}
