@@ -34,7 +34,7 @@ MOVED = {
     "addresses.turns": "core.addresses.turns",
     "calls": "core.failover",
     "calls.redirect": "core.failover.redirect",
-    "calls.told_addresses": "core.failover.told_addresses",
+    "calls.told_addresses": "core.failover.advertised_addresses",
     "cli.services": "backends.services",
     "config": "daemon.config",
     "core.effects": "core.model.effects",
@@ -129,8 +129,8 @@ MOVED = {
     "movability.fitness": "core.failover.fitness",
     "movability.news": "core.failover.eligibility_reports",
     "moves": "core.failover",
-    "moves.called_owners": "core.failover.called_owners",
-    "moves.calls_back": "core.failover.calls_back",
+    "moves.called_owners": "core.failover.redirected_owners",
+    "moves.calls_back": "core.failover.reclaim",
     "moves.handovers": "core.failover.handovers",
     "moves.planned_moves": "core.failover.planned_moves",
     "moves.stray_clients": "core.failover.stray_clients",
@@ -309,7 +309,7 @@ MOVED_FROM_0_1 = {
     "takeover.adoption": "core.failover.adoption",
     "takeover.attempt": "core.failover.case",
     "takeover.called_away": "core.failover.case",
-    "takeover.called_owners": "core.failover.called_owners",
+    "takeover.called_owners": "core.failover.redirected_owners",
     "takeover.expected_requests": "ikev2.authenticity",
     "takeover.gathered_messages": "core.model.replication_messages",
     "takeover.handover": "core.failover.handovers",
@@ -335,6 +335,14 @@ MOVED_FROM_0_1 = {
 """The same for the modules of version 0.1.0 that version 0.2.0 did not have."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "addresses.paths": {"Paths": "PathProbes"},
+    "calls.redirect": {"Paths": "PathProber"},
+    "calls.told_addresses": {"ToldAddresses": "AdvertisedAddresses"},
+    "moves.called_owners": {"CalledOwners": "RedirectedOwners"},
+    "moves.calls_back": {"CallsBack": "Reclaim"},
+    "takeover.called_away": {"Call": "ForeignRedirect"},
+    "takeover.called_owners": {"CalledOwners": "RedirectedOwners"},
+    "takeover.case": {"Call": "ForeignRedirect"},
     "takeover.used_message_ids": {"UsedMessageIds": "core.failover.used_message_ids:UsedMessageIds"},
 }
 """For an old path, each name that has changed: `Name`, or `path:Name` if it is in another module now."""

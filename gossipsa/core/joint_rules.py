@@ -17,12 +17,12 @@ from __future__ import annotations
 
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.calls_back import CallsBack
 from gossipsa.core.failover.case import OthersClaims
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.identifiers import ClientId, Holder
@@ -37,7 +37,7 @@ class JointRules(Part):
         *,
         adoption: Adoption,
         announcer: Announcer,
-        calls_back: CallsBack,
+        calls_back: Reclaim,
         ceilings: RaisedCeilings,
         connections: Connections,
         newcomers: Newcomers,
@@ -46,7 +46,7 @@ class JointRules(Part):
         super().__init__(shared)
         self._adoption = adoption
         self._announcer = announcer
-        self._calls_back = calls_back
+        self._reclaim = calls_back
         self._ceilings = ceilings
         self._connections = connections
         self._newcomers = newcomers
@@ -63,7 +63,7 @@ class JointRules(Part):
             rival = case.whereabouts.to_ask
             if rival is not None and case.in_takeover is None:  # J3
                 case.whereabouts.check_started()
-                self._calls_back.ask(case, rival, now_ns=now_ns)
+                self._reclaim.ask(case, rival, now_ns=now_ns)
             if case.claims is not None and not self._is_of_copy(case.client, case.claims):
                 case.forget_claims()
             self._cases.close_if_over(case)  # J9
@@ -79,7 +79,7 @@ class JointRules(Part):
                 # mark: found-client-announced
                 self._newcomers.came(client)
                 # mark: found-client-follows-address
-                if self._told_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
+                if self._advertised_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
                     self._adoption.lost(client, ours.record.epoch)
 
     def after_copies(self, *, now_ns: int) -> None:
@@ -90,7 +90,7 @@ class JointRules(Part):
 
     def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:
         for case in self._connections.end_twin(twin, now_ns=now_ns):
-            self._calls_back.left_to_us(
+            self._reclaim.left_to_us(
                 case.client,
                 Holder(twin.owner, twin.epoch.boot),
                 next_message_id=min(message_ids_for(twin, is_living=True) or (0,)),

@@ -11,9 +11,8 @@ from random import Random
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.called_owners import CalledOwners
-from gossipsa.core.failover.calls_back import CallsBack
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
@@ -33,9 +32,10 @@ from gossipsa.core.failover.own_clients import OwnClients
 from gossipsa.core.failover.part import Shared
 from gossipsa.core.failover.planned_moves import PlannedMoves
 from gossipsa.core.failover.protection import Protection
+from gossipsa.core.failover.reclaim import Reclaim
+from gossipsa.core.failover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.returns import Returns
 from gossipsa.core.failover.stray_clients import StrayClients
-from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.joint_rules import JointRules
@@ -93,7 +93,7 @@ class Parts:
             audited=Audited(store),
             outbox=outbox,
         )
-        self.redirected_owners = CalledOwners(outbox=outbox, earlier=called_owners)
+        self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,
@@ -103,7 +103,7 @@ class Parts:
             outbox=outbox,
             entropy=entropy,
         )
-        told_addresses = self.advertised_addresses = ToldAddresses(
+        told_addresses = self.advertised_addresses = AdvertisedAddresses(
             me=me.gateway,
             own=settings.ike_addresses,
             translated=settings.translated_ike_addresses,
@@ -170,7 +170,7 @@ class Parts:
         used = self.used_message_ids = UsedMessageIds(shared)
         self.message_id_sync = IkeWindows(shared, used_message_ids=used)
 
-        self.reclaim = CallsBack(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
+        self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
         self.handovers = Handovers(
             shared, conflicts=conflicts, removals=removals, used_message_ids=used, calls_back=self.reclaim
         )

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from gossipsa.config_table import parse_endpoint
-from gossipsa.core.failover.called_owners import CALLED_OWNERS_MAX
+from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress

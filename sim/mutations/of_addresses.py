@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import Event, State
 from sim.mutations import drivers
@@ -61,7 +61,7 @@ MUTATIONS = (
         summary="clients are called from an address, wherever their answer goes",
         where=_LINGERS,
         checker="NoDismissal",
-        plant=lambda: patched(Paths, "is_open", lambda *_: True),
+        plant=lambda: patched(PathProbes, "is_open", lambda *_: True),
     ),
     Mutation(
         name="packets_not_heard",

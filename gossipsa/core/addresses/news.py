@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress
 from gossipsa.core.addresses.part import Part, Shared
-from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.served_clients import Copies
 from gossipsa.core.addresses.states import State
 from gossipsa.core.failover.unused_routes import SETTLING_NS
@@ -21,7 +21,7 @@ _ANSWER_NS = _S // 2
 class AddressNews(Part):
     """All is said at once, to whom it concerns, at the end of a run of the core."""
 
-    def __init__(self, shared: Shared, *, copies: Copies, paths: Paths | None = None) -> None:
+    def __init__(self, shared: Shared, *, copies: Copies, paths: PathProbes | None = None) -> None:
         super().__init__(shared)
         self._copies = copies
         self._paths = paths

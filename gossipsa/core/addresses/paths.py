@@ -57,7 +57,7 @@ class _Test:
         """Clients that are called once the way is open."""
 
 
-class Paths:
+class PathProbes:
     """Tries the ways to clients of addresses that are here.
 
     Args:

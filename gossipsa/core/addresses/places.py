@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import Part, Shared
-from gossipsa.core.addresses.paths import Paths
+from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.states import OURS, State
 from gossipsa.core.addresses.turns import Turns
 from gossipsa.core.model.address_messages import Reason
@@ -39,7 +39,7 @@ class AddressPlaces(Part):
         self._turns = turns
         self._can_take = can_take
         self._now_ns = 0
-        self.paths = Paths(
+        self.paths = PathProbes(
             is_here=self._is_here_alone, is_nowhere_else=self._are_all_in_sight, entropy=entropy
         )
 

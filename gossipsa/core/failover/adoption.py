@@ -357,7 +357,7 @@ class Adoption(Part):
     def _with_local_address(self, record: ClientRecord) -> ClientRecord:
         """A gateway that took a client from us knows only our public address. Our SAs have the local one."""
         ike_sa = record.state.ike_sa
-        address = self._told_addresses.as_local(ike_sa.local.address)
+        address = self._advertised_addresses.as_local(ike_sa.local.address)
         if address == ike_sa.local.address:
             return record
         state = with_endpoints(record.state, local=Endpoint(address, ike_sa.local.port), remote=ike_sa.remote)

@@ -375,7 +375,7 @@ class Whereabouts(msgspec.Struct, gc=False):
         self.heard_at = (source, recorded)
 
 
-class Call(msgspec.Struct, frozen=True):
+class ForeignRedirect(msgspec.Struct, frozen=True):
     """Another gateway, which took us for dead, has told the client to come."""
 
     taker: Holder
@@ -633,9 +633,9 @@ class Case(msgspec.Struct, eq=False, gc=False):
     in_ownership: OwnedRecord | None = None
     in_move: Handover | None = None
     whereabouts: Whereabouts = msgspec.field(default_factory=Whereabouts)
-    open_call: Call | None = None
+    open_call: ForeignRedirect | None = None
     """One whose end the taker has yet to tell."""
-    ended_call: Call | None = None
+    ended_call: ForeignRedirect | None = None
     """One that we have yet to undo."""
     claims: OthersClaims | None = None
     twin: ClientRecord | None = None
@@ -746,13 +746,13 @@ class Case(msgspec.Struct, eq=False, gc=False):
     def begin_ownership(self, owned: OwnedRecord) -> None:
         self.in_ownership = owned
 
-    def note_open_call(self, call: Call | None) -> None:
+    def note_open_call(self, call: ForeignRedirect | None) -> None:
         self.open_call = call
 
-    def note_ended_call(self, call: Call) -> None:
+    def note_ended_call(self, call: ForeignRedirect) -> None:
         self.ended_call = call
 
-    def take_ended_call(self) -> Call | None:
+    def take_ended_call(self) -> ForeignRedirect | None:
         call, self.ended_call = self.ended_call, None
         return call
 

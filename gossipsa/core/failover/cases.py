@@ -38,7 +38,7 @@ class Due(IntEnum):
     CONTEST = auto()
     """conflict.py: it has said nothing since another gateway owns it too, and is yielded."""
     CALL_BACK = auto()
-    """core/failover/calls_back.py: it has said nothing since another gateway left it to us."""
+    """core/failover/reclaim.py: it has said nothing since another gateway left it to us."""
     UNTAKEN = auto()
     """core/failover/used_message_ids.py: it is sent again what it has yet to take of our requests."""
     UNANSWERED = auto()

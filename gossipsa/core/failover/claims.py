@@ -60,7 +60,7 @@ class Claims(Part):
             self._cases.fire(case, Event.UNFIT, now_ns=now_ns)
             return
         address = record.state.ike_sa.local.address
-        local_address = address if self._told_addresses.is_address_here(address) else None
+        local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
         attempt.claim(self._whom_to_ask(attempt, record), with_address=local_address)
         if not attempt.asked:

@@ -196,25 +196,25 @@ class Fitness(Part):
     def _as_ours(self, record: ClientRecord) -> ClientState | str:
         """The client as it would be served here, or why it could not be."""
         ike_sa = record.state.ike_sa
-        own = self._told_addresses.could_serve(record)
+        own = self._advertised_addresses.could_serve(record)
         if own is None:
             return Obstacle.NO_ADDRESS.because(
                 f"the standby has no IPv{ike_sa.remote.address.version} IKE address; add one to `[ike] "
                 "addresses` there"
             )
-        if self._told_addresses.is_missing(own):
+        if self._advertised_addresses.is_missing(own):
             return Obstacle.NO_ADDRESS.because(
                 f"the standby's IKE address {own} is not on its host; correct `[ike] addresses` there. "
                 "Behind a NAT, the public address belongs in `[ike] public_addresses`"
             )
-        if not self._told_addresses.is_unmoved(record, own) and any(
+        if not self._advertised_addresses.is_unmoved(record, own) and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         ):
             return Obstacle.TRANSPORT_MODE.because(
                 "a transport mode SA is bound to its gateway's address; connect the client to a service "
                 "address, or use tunnel mode"
             )
-        if reason := self._told_addresses.nat_obstacle(record, own):
+        if reason := self._advertised_addresses.nat_obstacle(record, own):
             return reason
         local = local_endpoint(ike_sa.remote, own, ike_port=self._ike_port)
         return with_endpoints(record.state, local=local, remote=ike_sa.remote)

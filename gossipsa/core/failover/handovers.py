@@ -22,11 +22,11 @@ Such a client is out of step with the target until it gives its IKE_SA up; the l
 
 from __future__ import annotations
 
-from gossipsa.core.failover.calls_back import CallsBack
 from gossipsa.core.failover.case import Case, Handover
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
@@ -57,13 +57,13 @@ class Handovers(Part):
         conflicts: Conflicts,
         removals: Removals,
         used_message_ids: UsedMessageIds,
-        calls_back: CallsBack,
+        calls_back: Reclaim,
     ) -> None:
         super().__init__(shared)
         self._conflicts = conflicts
         self._removals = removals
         self._used_message_ids = used_message_ids
-        self._calls_back = calls_back
+        self._reclaim = calls_back
         self._chosen: dict[ClientId, Case] = {}
         self._offers: dict[GatewayName, list[Offer]] = {}
 
@@ -99,7 +99,7 @@ class Handovers(Part):
         for case in self._cases.moves():
             if case.handover.target.gateway == name:
                 self._lose_target(case, now_ns)
-        self._calls_back.taker_lost(name, now_ns=now_ns)
+        self._reclaim.taker_lost(name, now_ns=now_ns)
 
     def hear_answers(self, sender: Holder, message: AnswerOffers, *, now_ns: int) -> None:
         """Of a target to our offers; or of a gateway that has called a client which we did not offer."""
@@ -115,11 +115,11 @@ class Handovers(Part):
             if is_offered and case.state is not State.RECALLING:
                 self._hear_target(case, answer, now_ns)
             else:
-                self._calls_back.hear_of_call(case, sender, answer, now_ns=now_ns)
+                self._reclaim.hear_of_call(case, sender, answer, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Ends a run of the core: begins what may begin, and sends offers."""
-        while self._chosen and self._calls_back.has_room:
+        while self._chosen and self._reclaim.has_room:
             self._cases.fire(next(iter(self._chosen.values())), Event.SLOT_FREE, now_ns=now_ns)
         for name, offers in self._offers.items():
             for part in in_parts(offers):

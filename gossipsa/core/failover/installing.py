@@ -44,11 +44,11 @@ class Installs(Part):
             remote: where the client is likely to be.
         """
         attempt = case.attempt
-        own = self._told_addresses.serving(record, remote)
+        own = self._advertised_addresses.serving(record, remote)
         try:
             if own is None:
                 raise CallerError("this gateway has no IKE address of the client's address family")
-            if reason := self._told_addresses.nat_obstacle(record, own):
+            if reason := self._advertised_addresses.nat_obstacle(record, own):
                 raise CallerError(reason)
             if not self._numbers.suffice(attempt, record):
                 raise CallerError("the client was rekeyed after its sequence numbers were chosen")
@@ -61,10 +61,10 @@ class Installs(Part):
                 settings=self._settings,
                 entropy=self._entropy,
                 message_ids=message_ids_for(record, is_living=attempt.consented),
-                further_addresses=self._told_addresses.besides(own, record),
-                is_at_local=self._told_addresses.is_unmoved(record, own),
+                further_addresses=self._advertised_addresses.besides(own, record),
+                is_at_local=self._advertised_addresses.is_unmoved(record, own),
                 earlier=attempt.redirect,
-                paths=self._told_addresses.paths_from(own),
+                paths=self._advertised_addresses.paths_from(own),
                 is_old=record.is_brought,
             )
         except CallerError as error:

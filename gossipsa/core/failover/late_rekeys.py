@@ -53,7 +53,7 @@ class LateRekeys(Part):
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
         if not _has_unknown_successor(case.record.state, record.state):
             return
-        if not self._told_addresses.is_address_here(local.address):
+        if not self._advertised_addresses.is_address_here(local.address):
             return
         probe = self._probes.get(case.client)
         if probe is not None and probe.redirect.spis == spis:
@@ -67,7 +67,7 @@ class LateRekeys(Part):
                     entropy=self._entropy,
                     message_ids=message_ids_for(record, is_living=False),
                     is_at_local=True,
-                    paths=self._told_addresses.paths_from(local.address),
+                    paths=self._advertised_addresses.paths_from(local.address),
                 )
             except CallerError as error:
                 self._outbox.report("record-unusable", client=case.client, detail=str(error))

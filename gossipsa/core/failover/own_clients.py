@@ -146,7 +146,9 @@ class OwnClients(Part):
                 continue
             if case.whereabouts.former == sender:
                 case.whereabouts.former_owner_reported()
-            elif sender not in case.owned.copies or not self._told_addresses.moves_with_address(case.record):
+            elif sender not in case.owned.copies or not self._advertised_addresses.moves_with_address(
+                case.record
+            ):
                 continue
             self._replicator.update_counters(update.client, update.counters)
             self._outbox.do(

@@ -7,9 +7,9 @@ from random import Random
 
 import msgspec
 
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.notices import Notices
-from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
@@ -34,7 +34,7 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     store: RecordStore
     """Copies of others' records."""
     ledger: LaneLedger
-    told_addresses: ToldAddresses
+    told_addresses: AdvertisedAddresses
     """Where clients are served."""
     notices: Notices
     backlog: Backlog
@@ -55,7 +55,7 @@ class Part:
         self._peers = shared.peers
         self._replicator = shared.replicator
         self._store = shared.store
-        self._told_addresses = shared.told_addresses
+        self._advertised_addresses = shared.told_addresses
         self._cases = shared.cases
         self._deadlines = shared.cases.deadlines
         self._notices = shared.notices

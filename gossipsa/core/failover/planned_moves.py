@@ -116,7 +116,7 @@ class PlannedMoves(Part):
                 self._looked_at = first
                 break
             client = owned.record.client
-            if self._told_addresses.moves_with_address(owned.record):
+            if self._advertised_addresses.moves_with_address(owned.record):
                 continue
             if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
                 target = self._next_taker(owned)
@@ -178,7 +178,11 @@ class PlannedMoves(Part):
         does not return with its address."""
         name = record.home
         since_ns = self._back_since_ns.get(name)
-        if since_ns is None or name == self._me.gateway or self._told_addresses.moves_with_address(record):
+        if (
+            since_ns is None
+            or name == self._me.gateway
+            or self._advertised_addresses.moves_with_address(record)
+        ):
             return None
         if not self._peers.takes_clients(name):
             self._back_since_ns[name] = now_ns

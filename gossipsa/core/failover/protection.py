@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.open_doors import OpenDoors
-from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import Verdict
@@ -36,7 +36,7 @@ class Protection:
     def __init__(
         self,
         *,
-        addresses: ToldAddresses,
+        addresses: AdvertisedAddresses,
         doors: OpenDoors,
         first_standby: Callable[[IpAddress], GatewayName | None],
     ) -> None:

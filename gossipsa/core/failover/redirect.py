@@ -77,7 +77,7 @@ class SendRedirect(SendIke, frozen=True):
     client: ClientId
 
 
-class Paths(Protocol):
+class PathProber(Protocol):
     """Whether what is sent from an address that has moved is answered here."""
 
     def is_open(self, local: Endpoint, remote: Endpoint) -> bool:
@@ -117,7 +117,7 @@ class Redirect:
         further_addresses: Sequence[IpAddress] = (),
         is_at_local: bool = False,
         earlier: Redirect | None = None,
-        paths: Paths | None = None,
+        paths: PathProber | None = None,
         is_old: bool = False,
         lost_max: int = 1,
     ) -> None:

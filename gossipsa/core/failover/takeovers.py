@@ -109,7 +109,7 @@ class Takeovers(Part):
         is_known = record.client in self._store or self._cases.being_taken(record.client) is not None
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
-        address, told = record.state.ike_sa.local.address, self._told_addresses
+        address, told = record.state.ike_sa.local.address, self._advertised_addresses
         has_left = told.is_service_address(address) and not told.is_address_here(address)
         if has_left and not self._peers.is_draining(self._me.gateway):
             self._store.put(RecordCopy(record=record))
@@ -283,7 +283,9 @@ class Takeovers(Part):
         attempt, redirect = case.attempt, case.attempt.redirect
         assert redirect is not None
         # The gateway that has got its address in our place waits for us.
-        is_astray = attempt.with_address and not self._told_addresses.is_address_here(attempt.with_address)
+        is_astray = attempt.with_address and not self._advertised_addresses.is_address_here(
+            attempt.with_address
+        )
         sending = None if is_astray else redirect.next_sending()
         # A client that has a living owner is not kept in doubt for long.
         is_enough = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id

@@ -55,7 +55,7 @@ class Turns(Part):
 
     def sharing(self, replicas: tuple[Holder, ...], address: IpAddress) -> list[Holder]:
         """Which of them may divide very many clients among themselves; nobody, if the address decides."""
-        if self._told_addresses.is_address_here(address) is not None:
+        if self._advertised_addresses.is_address_here(address) is not None:
             return []
         return [
             holder
@@ -70,7 +70,7 @@ class Turns(Part):
         Args:
             address: to which they speak.
         """
-        is_here = self._told_addresses.is_address_here(address)
+        is_here = self._advertised_addresses.is_address_here(address)
         if is_here is not None:
             return 0 if is_here else _ELSEWHERE_NS
         wait_ns = 0
@@ -81,14 +81,16 @@ class Turns(Part):
 
     def former_owner_wait_ns(self, address: IpAddress) -> int:
         """How long to leave a client that we released to its replicas; 0 if its service address is back."""
-        return 0 if self._told_addresses.is_address_here(address) else _ELSEWHERE_NS + _AFTER_REPLICAS_NS
+        return (
+            0 if self._advertised_addresses.is_address_here(address) else _ELSEWHERE_NS + _AFTER_REPLICAS_NS
+        )
 
     def is_left_to_replicas(self, kept: PackedRecord) -> bool:
         """True for the copy of a client that we released, if a replica lives and the address is not back.
 
         That replica either has yet to reach the client or knows that the record is obsolete.
         """
-        if kept.owner != self._me.gateway or self._told_addresses.is_address_here(kept.address):
+        if kept.owner != self._me.gateway or self._advertised_addresses.is_address_here(kept.address):
             return False
         return any(map(self._is_there, kept.replicas))
 

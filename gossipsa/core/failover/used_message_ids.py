@@ -179,10 +179,10 @@ class UsedMessageIds(Part):
                 settings=self._settings,
                 entropy=self._entropy,
                 message_ids=message_ids,
-                further_addresses=self._told_addresses.besides(local.address, record),
+                further_addresses=self._advertised_addresses.besides(local.address, record),
                 is_at_local=True,
                 earlier=earlier,
-                paths=self._told_addresses.paths_from(local.address) if was_called else None,
+                paths=self._advertised_addresses.paths_from(local.address) if was_called else None,
                 lost_max=_lost_max(case),
             )
         except CallerError as error:

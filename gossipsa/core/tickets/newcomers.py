@@ -20,11 +20,11 @@ from itertools import islice
 
 from gossipsa.core.failover.adoption import FOUND_WITHIN_NS
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.calls_back import CallsBack
 from gossipsa.core.failover.case import Case, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
 from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
@@ -45,14 +45,14 @@ class Newcomers(Part):
         announcer: Announcer,
         conflicts: Conflicts,
         connections: Connections,
-        calls_back: CallsBack,
+        calls_back: Reclaim,
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._announcer = announcer
         self._conflicts = conflicts
         self._connections = connections
-        self._calls_back = calls_back
+        self._reclaim = calls_back
         self._ends_ns: int | None = None
         """When there is nothing more to find."""
         self._found: dict[ClientId, None] = {}
@@ -115,7 +115,7 @@ class Newcomers(Part):
                 and taken.state.ike_sa.spis == case.ike_sa.spis
             ):
                 # mark: second-ticket-redirect-reclaimed
-                self._calls_back.left_to_us(case.client, other, now_ns=now_ns)
+                self._reclaim.left_to_us(case.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Tells those who live, until they have heard it."""

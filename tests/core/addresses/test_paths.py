@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.addresses.paths import OPEN_NS, Paths
+from gossipsa.core.addresses.paths import OPEN_NS, PathProbes
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
@@ -22,7 +22,7 @@ class Taker:
     def __init__(self):
         self.has_address = False
         self.sees_all = False
-        self.paths = Paths(
+        self.paths = PathProbes(
             is_here=lambda _: self.has_address,
             is_nowhere_else=lambda _: self.sees_all,
             entropy=Random(1).randbytes,

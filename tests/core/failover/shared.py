@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from random import Random
 
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.part import Shared
-from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings
@@ -41,7 +41,7 @@ def make_shared(
         replicator=replicator,
         store=RecordStore(ledger),
         ledger=ledger,
-        told_addresses=ToldAddresses(me=me.gateway, own=own, peers=peers),
+        told_addresses=AdvertisedAddresses(me=me.gateway, own=own, peers=peers),
         cases=Cases(replicator),
         backlog=Backlog(),
         notices=Notices(peers=peers, outbox=outbox),

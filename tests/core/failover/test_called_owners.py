@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover.called_owners import CalledOwners
+from gossipsa.core.failover.redirected_owners import RedirectedOwners
 from gossipsa.core.model.effects import RememberCalledOwners
 from gossipsa.core.model.failover_messages import TellOfCalls
 from gossipsa.core.model.outbox import Outbox
@@ -21,7 +21,7 @@ class Boot:
 
     def __init__(self, *earlier: Holder) -> None:
         self.outbox = Outbox()
-        self.called = CalledOwners(outbox=self.outbox, earlier=earlier)
+        self.called = RedirectedOwners(outbox=self.outbox, earlier=earlier)
 
     def kept(self) -> list[tuple[Holder, ...]]:
         """What went to disk, in order."""

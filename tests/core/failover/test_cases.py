@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from gossipsa.core.failover import cases as module
-from gossipsa.core.failover.case import Attempt, Call, Case, Handover, Installed, Whereabouts
+from gossipsa.core.failover.case import Attempt, Case, ForeignRedirect, Handover, Installed, Whereabouts
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
@@ -108,6 +108,6 @@ def test_what_others_tell_of_clients_that_we_do_not_know_is_bounded_and_pushes_o
     told: list[Case] = []
     for number in range(1, 100):
         told.append(cases.open(ClientId(number.to_bytes(16))))
-        ours.open_call = told[-1].open_call = Call(RIVAL.holder, 0)
+        ours.open_call = told[-1].open_call = ForeignRedirect(RIVAL.holder, 0)
         close(cases)
     assert list(cases) == [ours, *told[-8:]]

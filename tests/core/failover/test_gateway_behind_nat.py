@@ -7,8 +7,8 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.redirect import SendRedirect
-from gossipsa.core.failover.told_addresses import ToldAddresses
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import InstallClient, ProbeIke
 from gossipsa.core.model.record import ClientRecord
@@ -74,7 +74,7 @@ def test_clients_are_told_public_addresses_only(pair):
         keys=(),
         replicas=(Holder(STANDBY, boot), Holder(OWNER, boot)),
     )
-    addresses = ToldAddresses(me=STANDBY, own=(), translated=(PRIVATE,), peers=Peers())
+    addresses = AdvertisedAddresses(me=STANDBY, own=(), translated=(PRIVATE,), peers=Peers())
     assert addresses.besides(PRIVATE, record) == (PUBLIC[OWNER],)
     assert not addresses.is_unmoved(record, PRIVATE), "the same private address is another place"
     assert addresses.is_unmoved(msgspec.structs.replace(record, owner=STANDBY), PRIVATE)

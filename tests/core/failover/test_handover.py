@@ -8,11 +8,11 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.calls_back import CallsBack
 from gossipsa.core.failover.case import Attempt, Case, Rival
 from gossipsa.core.failover.conflict import PATIENCE_NS
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.installing import message_ids_for
+from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendIke
@@ -51,7 +51,7 @@ class Move:
         self.case = self.owner.case
         shared = msgspec.structs.replace(self.owner.shared, peers=peers or AllLive())
         parts = {"conflicts": self.owner.conflicts, "used_message_ids": self.owner.used_message_ids}
-        self.calls_back = CallsBack(shared, ceilings=self, **parts)
+        self.calls_back = Reclaim(shared, ceilings=self, **parts)
         self.handovers = Handovers(shared, removals=self.owner.removals, calls_back=self.calls_back, **parts)
         self.activations = 0
         self.handovers.begin(CLIENT, TARGET, now_ns=self.now_ns)

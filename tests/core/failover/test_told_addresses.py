@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec
 
-from gossipsa.core.failover.told_addresses import ToldAddresses
+from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.identifiers import BootId, GatewayName, Holder, IpAddress
 from tests.core.failover.test_conflict import ME, AllLive, Owner
 
@@ -28,7 +28,7 @@ def told(*replicas: str, peers: AllLive) -> tuple[str, ...]:
     record = Owner().owned().record
     holders = tuple(Holder(GatewayName(name), BootId(bytes(16))) for name in replicas)
     record = msgspec.structs.replace(record, replicas=holders)
-    addresses = ToldAddresses(me=ME.gateway, own=OWN, peers=peers).besides(OWN[0], record)
+    addresses = AdvertisedAddresses(me=ME.gateway, own=OWN, peers=peers).besides(OWN[0], record)
     return tuple(map(str, addresses))
 
 

@@ -12,8 +12,8 @@ from typing import Any
 from unittest import mock
 
 from gossipsa.backends.addresses import host
-from gossipsa.core.addresses.paths import Paths
-from gossipsa.core.failover.calls_back import CallsBack
+from gossipsa.core.addresses.paths import PathProbes
+from gossipsa.core.failover.reclaim import Reclaim
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -51,7 +51,9 @@ def trap_untested_path(results: Path, *, is_mended: bool = True) -> dict[str, An
         topology.join(_A)
         return since_ns
 
-    with contextlib.nullcontext() if is_mended else mock.patch.object(Paths, "is_open", return_value=True):
+    with (
+        contextlib.nullcontext() if is_mended else mock.patch.object(PathProbes, "is_open", return_value=True)
+    ):
         return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
 
 
@@ -100,7 +102,7 @@ def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any
         lab.power_on("b", without_power=("c",))
         return lab.timeline.set_origin("b", "is back")
 
-    with contextlib.nullcontext() if is_mended else mock.patch.object(CallsBack, "left_to_us"):
+    with contextlib.nullcontext() if is_mended else mock.patch.object(Reclaim, "left_to_us"):
         return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
 
 

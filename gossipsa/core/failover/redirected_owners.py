@@ -22,7 +22,7 @@ _TELLING_NS = 10_000_000_000
 """An owner that lives has heard of all its clients within that time."""
 
 
-class CalledOwners:
+class RedirectedOwners:
     """The owners, by boot.
 
     Args:

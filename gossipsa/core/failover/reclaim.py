@@ -19,7 +19,7 @@ from functools import partial
 
 import msgspec
 
-from gossipsa.core.failover.case import Call, Case, Handover, Rival
+from gossipsa.core.failover.case import Case, ForeignRedirect, Handover, Rival
 from gossipsa.core.failover.cases import Due
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
@@ -35,7 +35,7 @@ _ACTIVATION_NS = 50_000_000
 """Until we look again whether a client that has just answered us is served."""
 
 
-class CallsBack(Part):
+class Reclaim(Part):
     """Who is called back and when, and how every move ends by which the client stays."""
 
     def __init__(
@@ -65,7 +65,7 @@ class CallsBack(Part):
     def hear_of_call(self, case: Case, sender: Holder, answer: OfferAnswer, *, now_ns: int) -> None:
         """Word of a gateway that takes over, or took over, a client which we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
-            case.note_open_call(Call(sender, answer.next_message_id))
+            case.note_open_call(ForeignRedirect(sender, answer.next_message_id))
         elif answer.outcome is OfferOutcome.GAVE_UP:
             self.left_to_us(
                 case.client,
@@ -79,9 +79,9 @@ class CallsBack(Part):
     def left_to_us(
         self, client: ClientId, by: Holder, *, next_message_id: int = 0, was_told: bool = True, now_ns: int
     ) -> None:
-        """A client may have obeyed a gateway that does not serve it: see `Call`."""
+        """A client may have obeyed a gateway that does not serve it: see `ForeignRedirect`."""
         case = self._cases.open(client)
-        self._end_call(case, Call(by, next_message_id, ended_ns=now_ns, was_told=was_told))
+        self._end_call(case, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
         # mark: reclaim-before-rekey
         if case.is_ours and self._is_heard_anyway(case):
@@ -139,7 +139,7 @@ class CallsBack(Part):
             handover = Handover(call.taker, next_message_id=call.next_message_id)
             self._cases.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
-    def _end_call(self, case: Case, call: Call) -> None:
+    def _end_call(self, case: Case, call: ForeignRedirect) -> None:
         """The taker left the client to us. Of each taker the first word counts."""
         known = case.ended_call
         case.note_open_call(None)
@@ -160,7 +160,7 @@ class CallsBack(Part):
         self._deadlines.cancel(Due.CALL_BACK, case)
         self._due[case.client] = case
 
-    def _is_here(self, case: Case, call: Call) -> bool:
+    def _is_here(self, case: Case, call: ForeignRedirect) -> bool:
         """True if we have called the client since, and it is here or out of reach; or have heard it."""
         if case.whereabouts.called_ns > call.ended_ns:
             return True
@@ -169,7 +169,7 @@ class CallsBack(Part):
 
     def _is_heard_anyway(self, case: Case) -> bool:
         """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
-        return self._told_addresses.is_service_address(case.ike_sa.local.address)
+        return self._advertised_addresses.is_service_address(case.ike_sa.local.address)
 
     # The call
 

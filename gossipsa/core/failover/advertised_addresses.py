@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from gossipsa.core.failover.redirect import Paths
+from gossipsa.core.failover.redirect import PathProber
 from gossipsa.core.model.ike_addresses import replace_by_family
 from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.model.peers import Peers
@@ -32,7 +32,7 @@ class Places(Protocol):
     """Service addresses, as takeovers see them."""
 
     @property
-    def paths(self) -> Paths:
+    def paths(self) -> PathProber:
         """From those that are here to clients."""
 
     def is_service_address(self, address: IpAddress) -> bool:
@@ -51,7 +51,7 @@ class Places(Protocol):
         """True if we would take it with its clients."""
 
 
-class ToldAddresses:
+class AdvertisedAddresses:
     """Chooses where clients are served, and what they are told.
 
     Args:
@@ -169,7 +169,7 @@ class ToldAddresses:
         address = record.state.ike_sa.local.address
         return self._places is not None and self._places.moves_with_clients(address)
 
-    def paths_from(self, address: IpAddress) -> Paths | None:
+    def paths_from(self, address: IpAddress) -> PathProber | None:
         """What has to be tried before a client is called from an address; None if it leads nowhere else."""
         if self._places is None or not self._places.is_service_address(address):
             return None
