@@ -338,11 +338,15 @@ RENAMED: dict[str, dict[str, str]] = {
     "addresses.paths": {"Paths": "PathProbes"},
     "calls.redirect": {"Paths": "PathProber"},
     "calls.told_addresses": {"ToldAddresses": "AdvertisedAddresses"},
+    "message_ids.windows": {"IkeWindows": "MessageIdSync"},
     "moves.called_owners": {"CalledOwners": "RedirectedOwners"},
     "moves.calls_back": {"CallsBack": "Reclaim"},
     "takeover.called_away": {"Call": "ForeignRedirect"},
     "takeover.called_owners": {"CalledOwners": "RedirectedOwners"},
-    "takeover.case": {"Call": "ForeignRedirect"},
-    "takeover.used_message_ids": {"UsedMessageIds": "core.failover.used_message_ids:UsedMessageIds"},
+    "takeover.case": {"Call": "ForeignRedirect", "Behind": "OutstandingRequests"},
+    "takeover.used_message_ids": {
+        "Behind": "OutstandingRequests",
+        "UsedMessageIds": "core.failover.used_message_ids:UsedMessageIds",
+    },
 }
 """For an old path, each name that has changed: `Name`, or `path:Name` if it is in another module now."""

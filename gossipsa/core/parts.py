@@ -24,7 +24,7 @@ from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.kept_addresses import KeptAddresses
 from gossipsa.core.failover.kept_records import KeptRecords
-from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.core.failover.open_doors import OpenDoors
@@ -168,7 +168,7 @@ class Parts:
         )
 
         used = self.used_message_ids = UsedMessageIds(shared)
-        self.message_id_sync = IkeWindows(shared, used_message_ids=used)
+        self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
         self.handovers = Handovers(

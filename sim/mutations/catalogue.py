@@ -11,7 +11,7 @@ from gossipsa.core.failover.case import Case
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.dead_gateways import LeftGateways
-from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.states import Event, State
@@ -276,7 +276,7 @@ MUTATIONS = (
         summary="nobody tells a taker's IKE daemon which request a client sends next",
         where=_CRASH_UNCOPIED,
         checker="QuestionsAreAnswered",
-        plant=lambda: patched(IkeWindows, "hear", lambda *_, **__: None),
+        plant=lambda: patched(MessageIdSync, "hear", lambda *_, **__: None),
         first_seed=1,
     ),
     Mutation(

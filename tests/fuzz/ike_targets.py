@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
-from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.stray_clients import StrayClients
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
@@ -109,9 +109,15 @@ def _messages_of_clients() -> Iterator[Target]:
         restart.windows.hear(restart.owner.case, peek_header(data), data, now_ns=SPOKE_NS)
 
     for name, run, ike_sa, is_response, hears in (
-        ("ike-ahead", hear_at_taker, taker.state.ike_sa, False, (IkeWindows.hear, IkeWindows.hear_from)),
+        (
+            "ike-ahead",
+            hear_at_taker,
+            taker.state.ike_sa,
+            False,
+            (MessageIdSync.hear, MessageIdSync.hear_from),
+        ),
         ("ike-astray", hear_at_keeper, keeper.state.ike_sa, False, (StrayClients.hear,)),
-        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (IkeWindows.hear,)),
+        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (MessageIdSync.hear,)),
     ):
         yield Target(
             name=name,

@@ -596,7 +596,7 @@ class IkeWindow(msgspec.Struct, gc=False):
         self.told_ns = until_ns
 
 
-class Behind(msgspec.Struct, eq=False):
+class OutstandingRequests(msgspec.Struct, eq=False):
     """Requests of our own that the client was sent, and has yet to take."""
 
     redirect: Redirect
@@ -645,7 +645,7 @@ class Case(msgspec.Struct, eq=False, gc=False):
 
     ike_window: IkeWindow | None = None
     """None for a client that nobody else had, or that was always in step."""
-    behind: Behind | None = None
+    behind: OutstandingRequests | None = None
 
     @property
     def attempt(self) -> Attempt:
@@ -774,9 +774,9 @@ class Case(msgspec.Struct, eq=False, gc=False):
     def track_window(self, window: IkeWindow) -> None:
         self.ike_window = window
 
-    def track_outstanding(self, requests: Behind) -> None:
+    def track_outstanding(self, requests: OutstandingRequests) -> None:
         self.behind = requests
 
-    def take_outstanding(self) -> Behind | None:
+    def take_outstanding(self) -> OutstandingRequests | None:
         requests, self.behind = self.behind, None
         return requests

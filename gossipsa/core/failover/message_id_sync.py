@@ -50,7 +50,7 @@ _ASKING_NS = 200_000_000
 """The IKE daemon tells within that time what it asks a client, and what it has answered."""
 
 
-class IkeWindows(Part):
+class MessageIdSync(Part):
     """Brings owned clients and IKE daemon into step: see `IkeWindow`."""
 
     def __init__(self, shared: Shared, *, used_message_ids: UsedMessageIds) -> None:

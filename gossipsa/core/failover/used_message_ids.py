@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.failover.case import Behind, Case, IkeWindow
+from gossipsa.core.failover.case import Case, IkeWindow, OutstandingRequests
 from gossipsa.core.failover.cases import Due
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.redirect import Redirect
@@ -102,7 +102,9 @@ class UsedMessageIds(Part):
             was_called: False if nobody can have called it away.
             is_told: False if our IKE daemon is yet to hear which message IDs are used.
         """
-        case.track_outstanding(Behind(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS))
+        case.track_outstanding(
+            OutstandingRequests(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
+        )
         self._note(case, redirect)
         self.send(case, now_ns)
 
@@ -127,7 +129,7 @@ class UsedMessageIds(Part):
             # mark: untaken-requests-resent
             redirect.lead_to(known)
             case.track_outstanding(
-                Behind(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
+                OutstandingRequests(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
             )
             self.send(case, now_ns)
 

@@ -11,7 +11,7 @@ from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.case import Rival
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
 from gossipsa.core.failover.installing import Removals
-from gossipsa.core.failover.message_id_sync import IkeWindows
+from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.effects import RemoveClient, Report
@@ -84,7 +84,7 @@ class Owner:
         self.rekeys = PacedRekeys(shared)
         self.removals = Removals(shared)
         self.used_message_ids = UsedMessageIds(shared)
-        self.ike_windows = IkeWindows(shared, used_message_ids=self.used_message_ids)
+        self.ike_windows = MessageIdSync(shared, used_message_ids=self.used_message_ids)
         self.spis = state.ike_sa.spis
         self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=self.removals
