@@ -14,10 +14,10 @@ from typing import Protocol
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, Opened, Operation
-from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import AddressEffect
-from gossipsa.core.model.knock import decode_answer, decode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.errors import PeerError
@@ -329,7 +329,7 @@ class Host:
             return
         knock = decode_knock(data)
         if knock is not None:
-            self._feed(Knocked(source=source, destination=destination, knock=knock))
+            self._feed(PinholeKeepaliveReceived(source=source, destination=destination, knock=knock))
             return
         datagram = peek_datagram(data)
         if datagram is not None:

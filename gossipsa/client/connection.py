@@ -8,7 +8,7 @@ import msgspec
 
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, ike_sas_in
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
-from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.identifiers import Endpoint
 
 
@@ -19,7 +19,7 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True):
     """As the configuration of strongSwan has it."""
     local: Endpoint
     gateway: Endpoint
-    knock: Knock
+    knock: PinholeKeepalive
     inner: tuple[str, ...] = ()
     """Addresses of this computer behind the gateway."""
 
@@ -60,7 +60,7 @@ def connections_in(message: ViciMessage, *, outgoing: Collection[str] = ()) -> I
                     name=name,
                     local=ike_sa.local,
                     gateway=ike_sa.remote,
-                    knock=Knock(ike_sa.spis, esp_spi),
+                    knock=PinholeKeepalive(ike_sa.spis, esp_spi),
                     inner=tuple(map(str, inner)) if isinstance(inner, list) else (),
                 )
 

@@ -20,7 +20,6 @@ from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
-from gossipsa.client.door_keeper import may_be_gateway
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.key_teller import KeyTeller, start_key_teller
 from gossipsa.client.outgoing import Outgoing
@@ -30,6 +29,7 @@ from gossipsa.client.own_network import (
     present_address,
     with_present_addresses,
 )
+from gossipsa.client.pinhole_keeper import may_be_gateway
 from gossipsa.client.privileges import keep_capabilities
 from gossipsa.client.report import LOOK_INTERVAL_S, ClientReport, ConnectionReport, sentences
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.client.door_keeper import Answer
+from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.errors import ConfigurationError
 
@@ -28,7 +28,7 @@ class ConnectionReport(msgspec.Struct, frozen=True, kw_only=True):
     """The address of the gateway that serves the connection now."""
     others: tuple[str, ...]
     """The addresses of the standbys to which the agent keeps a NAT pinhole open."""
-    answer: Answer
+    answer: StandbyList
     """Whether the gateway has listed its standbys: `given` if it has, `awaited` while the agent waits, and
     `none` if it did not answer."""
     ticket: TicketStatus = TicketStatus.NONE
@@ -88,9 +88,9 @@ def _outlook(connection: ConnectionReport) -> str:
             " The client agent holds a failover ticket." if connection.ticket is TicketStatus.KEPT else ""
         )
         return f"If it fails, {who} take over: {', '.join(connection.others)}.{ticket}"
-    if connection.answer is Answer.AWAITED:
+    if connection.answer is StandbyList.AWAITED:
         return "Waiting for the gateway to list its standbys."
-    if connection.answer is Answer.GIVEN:
+    if connection.answer is StandbyList.GIVEN:
         return "The gateway lists no standby that needs a NAT pinhole."
     return (
         'The gateway did not list its standbys. If you know them, set gateways = ["vpn2.example.net"] in '

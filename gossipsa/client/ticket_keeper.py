@@ -16,8 +16,8 @@ from functools import lru_cache
 import msgspec
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.door_keeper import may_be_gateway
 from gossipsa.client.outgoing import RETRY_NS, Outgoing
+from gossipsa.client.pinhole_keeper import may_be_gateway
 from gossipsa.core.model.ticket_datagrams import (
     NONCE_BYTES,
     BringTicket,

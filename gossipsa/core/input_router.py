@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.model import inputs
 from gossipsa.core.model.obstacles import Obstacle
@@ -49,7 +49,7 @@ class InputRouter:
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.IkeReceived():
                 self._ike_received(event, now_ns)
-            case Knocked():
+            case PinholeKeepaliveReceived():
                 self._knocked(event, now_ns)
             case HeardOfTicket(datagram=datagram):
                 brought = parts.tickets.handle(event, now_ns=now_ns)
@@ -57,7 +57,7 @@ class InputRouter:
                     parts.eligibility.kept((brought,))
                 if parts.store.of_ike_sa(datagram.about.spis) is not None:
                     # Any datagram from a client agent also opens a NAT pinhole.
-                    knocked = Knocked(
+                    knocked = PinholeKeepaliveReceived(
                         source=event.source, destination=event.destination, knock=datagram.about
                     )
                     self._knocked(knocked, now_ns)
@@ -141,7 +141,7 @@ class InputRouter:
             case _:
                 raise AssertionError(f"no such input: {type(event).__name__}")
 
-    def _knocked(self, event: Knocked, now_ns: int) -> None:
+    def _knocked(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
         parts = self._parts
         client = parts.pinholes.hear(event, now_ns=now_ns)
         if client is not None:

@@ -27,9 +27,9 @@ from gossipsa.core.failover.kept_records import KeptRecords
 from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
-from gossipsa.core.failover.open_doors import OpenDoors
 from gossipsa.core.failover.own_clients import OwnClients
 from gossipsa.core.failover.part import Shared
+from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.planned_moves import PlannedMoves
 from gossipsa.core.failover.protection import Protection
 from gossipsa.core.failover.reclaim import Reclaim
@@ -125,7 +125,7 @@ class Parts:
             random=random,
             entropy=entropy,
         )
-        self.pinholes = OpenDoors(
+        self.pinholes = NatPinholes(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )
         self.protection = Protection(

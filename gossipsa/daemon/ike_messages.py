@@ -10,11 +10,11 @@ import trio
 
 from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
-from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model.effects import Report, SendIke
 from gossipsa.core.model.inputs import IkeReceived, Input, Observed
-from gossipsa.core.model.knock import decode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
@@ -132,7 +132,9 @@ class IkeMessages:
             knock = decode_knock(each.data)
             if knock is not None:
                 if self._has_time_for_knock():
-                    yield Knocked(source=each.source, destination=each.destination, knock=knock)
+                    yield PinholeKeepaliveReceived(
+                        source=each.source, destination=each.destination, knock=knock
+                    )
             elif (datagram := peek_datagram(each.data)) is not None:
                 if datagram.is_from_client and self._has_time_for_knock():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)

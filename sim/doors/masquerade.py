@@ -9,8 +9,8 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.door_keeper import DoorKeeper
-from gossipsa.core.model.knock import Knock, decode_answer, encode_knock
+from gossipsa.client.pinhole_keeper import PinholeKeeper
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from sim.client import Client
 from sim.cluster import IKE_PORT, Cluster, ClusterSettings
@@ -34,7 +34,7 @@ class MasqueradedCluster(Cluster):
         """By client and gateway."""
         self._ways: dict[tuple[str, str], int] = {}
         """Until when a way is remembered."""
-        self._keepers: dict[str, DoorKeeper] = {}
+        self._keepers: dict[str, PinholeKeeper] = {}
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         client = super().connect(name, number, gateway)
@@ -46,7 +46,7 @@ class MasqueradedCluster(Cluster):
             self._ever_at[str(endpoint.address)] = name
         self._ways[name, gateway.name] = self.clock.now_ns + _REMEMBERED_NS
         if self._has_helpers:
-            self._keepers[name] = DoorKeeper()
+            self._keepers[name] = PinholeKeeper()
             self.clock.every(_LOOK_INTERVAL_NS, lambda: self._look(client))
         return client
 
@@ -97,9 +97,9 @@ def _connection(client: Client) -> Connection:
         name=client.name,
         local=client.endpoint,
         gateway=state.ike_sa.remote,
-        knock=Knock(state.ike_sa.spis, state.children[-1].outbound_spi),
+        knock=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
     )
 
 
-def _hear(keeper: DoorKeeper, source: Endpoint, data: bytes) -> None:
+def _hear(keeper: PinholeKeeper, source: Endpoint, data: bytes) -> None:
     keeper.hear(source, data)

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from gossipsa.client.connection import Connection
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.outgoing import Outgoing
-from gossipsa.core.model.knock import Knock, decode_answer
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
 from gossipsa.core.model.ticket_datagrams import channel_key, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
@@ -90,7 +90,7 @@ def connection_of(client: Client) -> Connection:
         name=client.name,
         local=client.endpoint,
         gateway=state.ike_sa.remote,
-        knock=Knock(state.ike_sa.spis, state.children[-1].outbound_spi),
+        knock=PinholeKeepalive(state.ike_sa.spis, state.children[-1].outbound_spi),
     )
 
 

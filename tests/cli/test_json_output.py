@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from gossipsa.cli import main
-from gossipsa.client.door_keeper import Answer
+from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.report import ClientReport, ConnectionReport
 from tests.cli.test_cli import (
     STATUS,  # noqa: F401
@@ -58,7 +58,7 @@ def test_commands_print_json(
 
 
 def test_client_agent_prints_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    connection = ConnectionReport(name="vpn", gateway="192.0.2.10", others=(), answer=Answer.GIVEN)
+    connection = ConnectionReport(name="vpn", gateway="192.0.2.10", others=(), answer=StandbyList.GIVEN)
     report = ClientReport(connections=(connection,), written_s=time.monotonic())
     (tmp_path / "status.json").write_bytes(msgspec.json.encode(report))
     (tmp_path / "client.toml").write_text('status_file = "status.json"')

@@ -11,13 +11,13 @@ import msgspec
 import pytest
 
 from gossipsa.cli import main
-from gossipsa.client.door_keeper import Answer
+from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.report import ClientReport, ConnectionReport
 from gossipsa.client.settings import load_client_settings
 from gossipsa.errors import ConfigurationError
 
 WORK = ConnectionReport(
-    name="work", gateway="192.0.2.1", others=("192.0.2.2", "192.0.2.3"), answer=Answer.GIVEN
+    name="work", gateway="192.0.2.1", others=("192.0.2.2", "192.0.2.3"), answer=StandbyList.GIVEN
 )
 
 
@@ -43,7 +43,7 @@ def test_status_says_who_would_take_over(tmp_path: Path, capsys: pytest.CaptureF
 def test_status_tells_what_to_do_when_the_gateway_names_nobody(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    silent = msgspec.structs.replace(WORK, others=(), answer=Answer.NONE)
+    silent = msgspec.structs.replace(WORK, others=(), answer=StandbyList.NONE)
     assert status(tmp_path, ClientReport(connections=(silent,), written_s=time.monotonic())) == 0
     assert "client.toml" in capsys.readouterr().out
 

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
-from gossipsa.client.door_keeper import KNOCK_INTERVAL_NS, DoorKeeper, may_be_gateway
-from gossipsa.core.model.knock import Knock, decode_knock, encode_answer
+from gossipsa.client.pinhole_keeper import KNOCK_INTERVAL_NS, PinholeKeeper, may_be_gateway
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock, encode_answer
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -15,18 +15,21 @@ _S = 1_000_000_000
 LOCAL = Endpoint(ip_address("192.168.1.20"), 4500)
 GATEWAY, SECOND, THIRD = (Endpoint(ip_address(f"192.0.2.{number}"), 4500) for number in (1, 2, 3))
 WORK = Connection(
-    name="work", local=LOCAL, gateway=GATEWAY, knock=Knock(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
+    name="work",
+    local=LOCAL,
+    gateway=GATEWAY,
+    knock=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
 )
 
 
-def knocked_at(keeper: DoorKeeper, now_ns: int) -> list[Endpoint]:
+def knocked_at(keeper: PinholeKeeper, now_ns: int) -> list[Endpoint]:
     sent = list(keeper.take_due(now_ns))
     assert all(each.source == LOCAL for each in sent)
     return [each.destination for each in sent]
 
 
-def keeper_with_doors() -> DoorKeeper:
-    keeper = DoorKeeper()
+def keeper_with_doors() -> PinholeKeeper:
+    keeper = PinholeKeeper()
     keeper.see([WORK])
     assert knocked_at(keeper, 0) == [GATEWAY]
     assert keeper.hear(GATEWAY, encode_answer(WORK.knock, (SECOND.address, THIRD.address)))
@@ -43,14 +46,14 @@ def test_gateways_that_the_own_one_names_are_knocked_at_again_and_again() -> Non
 
 
 def test_knock_says_whose_it_is() -> None:
-    keeper = DoorKeeper()
+    keeper = PinholeKeeper()
     keeper.see([WORK])
     (sent,) = keeper.take_due(0)
     assert decode_knock(sent.data) == WORK.knock
 
 
 def test_gateways_that_the_user_names_need_no_answer() -> None:
-    keeper = DoorKeeper(named=[SECOND.address, GATEWAY.address, ip_address("2001:db8::2")])
+    keeper = PinholeKeeper(named=[SECOND.address, GATEWAY.address, ip_address("2001:db8::2")])
     keeper.see([WORK])
     assert knocked_at(keeper, 0) == [GATEWAY, SECOND]
 
@@ -74,7 +77,7 @@ def test_from_another_network_all_ways_begin_anew() -> None:
 
 def test_rekey_keeps_what_is_known_and_knocks_in_the_new_name() -> None:
     keeper = keeper_with_doors()
-    knock = Knock(IkeSpis(b"anothers", b"newspis!"), 7)
+    knock = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
     keeper.see([msgspec.structs.replace(WORK, knock=knock)])
     sent = list(keeper.take_due(2 * _S))
     assert [each.destination for each in sent] == [SECOND, THIRD]
@@ -89,7 +92,7 @@ def test_connections_that_end_are_forgotten() -> None:
 
 
 def test_two_connections_of_one_name_are_two() -> None:
-    other = msgspec.structs.replace(WORK, knock=Knock(IkeSpis(b"second01", b"second02"), 9))
+    other = msgspec.structs.replace(WORK, knock=PinholeKeepalive(IkeSpis(b"second01", b"second02"), 9))
     keeper = keeper_with_doors()
     keeper.see([WORK, other])
     assert len(list(keeper.doors())) == 2
@@ -99,11 +102,11 @@ def test_two_connections_of_one_name_are_two() -> None:
 
 @pytest.mark.parametrize("fault", ["stranger", "unasked", "other connection"])
 def test_only_the_own_gateway_is_believed_when_it_was_asked(fault: str) -> None:
-    keeper = DoorKeeper()
+    keeper = PinholeKeeper()
     keeper.see([WORK])
     if fault != "unasked":
         knocked_at(keeper, 0)
-    knock = Knock(IkeSpis(bytes(8), bytes(8)), 1) if fault == "other connection" else WORK.knock
+    knock = PinholeKeepalive(IkeSpis(bytes(8), bytes(8)), 1) if fault == "other connection" else WORK.knock
     source = THIRD if fault == "stranger" else GATEWAY
     assert not keeper.hear(source, encode_answer(knock, (SECOND.address,)))
     assert knocked_at(keeper, 1) == ([GATEWAY] if fault == "unasked" else [])

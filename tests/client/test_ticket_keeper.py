@@ -9,7 +9,7 @@ from gossipsa.client.connection import Connection
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.outgoing import Outgoing
 from gossipsa.client.ticket_keeper import TicketStatus
-from gossipsa.core.model.knock import Knock, decode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock
 from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
     Fetch,
@@ -37,7 +37,10 @@ LOCAL = Endpoint(ip_address("192.168.1.20"), 4500)
 FIRST, SECOND, THIRD = (Endpoint(ip_address(f"192.0.2.{number}"), 4500) for number in (1, 2, 3))
 MARKS = {each: mark_of(GatewayName(str(each))) for each in (FIRST, SECOND, THIRD)}
 WORK = Connection(
-    name="work", local=LOCAL, gateway=FIRST, knock=Knock(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
+    name="work",
+    local=LOCAL,
+    gateway=FIRST,
+    knock=PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567),
 )
 KEY = channel_key(b"k" * 20, b"")
 ISSUED = Issued(
@@ -288,7 +291,7 @@ def test_nothing_that_could_not_be_sent_counts_as_unanswered(laptop: Laptop) -> 
 
 @pytest.mark.parametrize("change", ["taken over", "rekeyed"])
 def test_ticket_ends_with_what_it_names(laptop: Laptop, change: str) -> None:
-    knock = Knock(IkeSpis(b"anothers", b"newspis!"), 7)
+    knock = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
     changed = {"gateway": SECOND} if change == "taken over" else {"knock": knock}
     laptop.see(msgspec.structs.replace(WORK, **changed))
     assert laptop.status is TicketStatus.NONE

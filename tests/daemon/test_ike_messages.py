@@ -7,10 +7,10 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.failover.open_doors import Knocked
+from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import IkeReceived
-from gossipsa.core.model.knock import Knock, encode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gathered_inputs import GatheredInputs
@@ -91,7 +91,7 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
     inputs, arrivals = input_channel(2 * KNOCKS_A_SECOND_MAX)
     messages = IkeMessages(kernel, counts=Counts(), clock=lambda: now_ns)
     nursery.start_soon(messages.receive, inputs)
-    knock = Knock(IkeSpis(b"i" * 8, b"r" * 8), 7)
+    knock = PinholeKeepalive(IkeSpis(b"i" * 8, b"r" * 8), 7)
     datagram = IkeDatagram(CLIENT, GATEWAY, encode_knock(knock))
 
     async def passed() -> int:
@@ -104,7 +104,7 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
             for event in arrival.inputs if isinstance(arrival, GatheredInputs) else (arrival,):
                 if isinstance(event, IkeReceived):
                     return count
-                assert event == Knocked(source=CLIENT, destination=GATEWAY, knock=knock)
+                assert event == PinholeKeepaliveReceived(source=CLIENT, destination=GATEWAY, knock=knock)
                 count += 1
 
     assert await passed() == KNOCKS_A_SECOND_MAX

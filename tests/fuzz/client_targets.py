@@ -10,10 +10,16 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.door_keeper import Answer, DoorKeeper
+from gossipsa.client.pinhole_keeper import PinholeKeeper, StandbyList
 from gossipsa.client.report import ClientReport, ConnectionReport, read_report
 from gossipsa.client.settings import load_client_settings
-from gossipsa.core.model.knock import Knock, decode_answer, decode_knock, encode_answer, encode_knock
+from gossipsa.core.model.pinhole_datagrams import (
+    PinholeKeepalive,
+    decode_answer,
+    decode_knock,
+    encode_answer,
+    encode_knock,
+)
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import MESSAGE_BYTES_MAX
@@ -23,15 +29,15 @@ from tests.fuzz.target import Syntax, Target, name_of
 
 _FILE_BYTES_MAX = 64 << 10
 _GATEWAY = Endpoint(IPv4Address("192.0.2.1"), 4500)
-_KNOCK = Knock(IkeSpis(b"initiate", b"respond!"), 7)
+_KNOCK = PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 7)
 _ANSWER = encode_answer(_KNOCK, (IPv4Address("192.0.2.7"), IPv6Address("2001:db8::7")))
 _REPORT = ClientReport(
-    connections=(ConnectionReport(name="work", gateway="192.0.2.1", others=(), answer=Answer.GIVEN),)
+    connections=(ConnectionReport(name="work", gateway="192.0.2.1", others=(), answer=StandbyList.GIVEN),)
 )
 
 
 def targets() -> Iterator[Target]:
-    keeper = DoorKeeper()
+    keeper = PinholeKeeper()
     local = Endpoint(IPv4Address("10.0.0.2"), 4500)
     keeper.see([Connection(name="work", local=local, gateway=_GATEWAY, knock=_KNOCK)])
     list(keeper.take_due(0))
@@ -41,7 +47,7 @@ def targets() -> Iterator[Target]:
         refuses=(),
         seeds=(encode_knock(_KNOCK), _ANSWER),
         input_bytes_max=MESSAGE_BYTES_MAX,
-        covers=(name_of(decode_knock), name_of(decode_answer), name_of(DoorKeeper.hear)),
+        covers=(name_of(decode_knock), name_of(decode_answer), name_of(PinholeKeeper.hear)),
     )
     for name, read, seed in (
         ("client-configuration", load_client_settings, b'gateways = ["vpn2.example.net"]\nport = 4500\n'),

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
     Outcome,
@@ -57,14 +57,16 @@ class Mesh:
         """That lives, and does not."""
         return next(host for host in self.cluster.hosts.values() if host.is_up and host is not self.gateway)
 
-    def resumed(self) -> tuple[Host, Knock, Resume]:
+    def resumed(self) -> tuple[Host, PinholeKeepalive, Resume]:
         """What the client's helper said when it brought its ticket."""
         said = self.cluster.overheard[self.orphan]
         return next(
             (host, each.about, message) for host, each, message in said if isinstance(message, Resume)
         )
 
-    def asks_for_cookie(self, host: Host, about: Knock, source: Endpoint = THIEF) -> BringTicket | None:
+    def asks_for_cookie(
+        self, host: Host, about: PinholeKeepalive, source: Endpoint = THIEF
+    ) -> BringTicket | None:
         """By the word that the client's gateway is dead."""
         before = len(self.cluster.answers.get(source.address, []))
         stand_by = StandBy(owner=mark_of(self.cluster.hosts["g1"].name), insists=True)

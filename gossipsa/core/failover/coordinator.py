@@ -14,8 +14,8 @@ from gossipsa.core.failover.case import Case
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.open_doors import OpenDoors
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.failover.turns import Turns
@@ -47,7 +47,7 @@ class Coordinator(Part):
         *,
         announcer: Announcer,
         calls_client_of: Callable[[Holder], None],
-        open_doors: OpenDoors,
+        open_doors: NatPinholes,
         awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
     ) -> None:
         super().__init__(shared)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover.open_doors import OpenDoors
+from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import Verdict
@@ -37,12 +37,12 @@ class Protection:
         self,
         *,
         addresses: AdvertisedAddresses,
-        doors: OpenDoors,
+        doors: NatPinholes,
         first_standby: Callable[[IpAddress], GatewayName | None],
     ) -> None:
         self._first_standby = first_standby
         self._addresses = addresses
-        self._doors = doors
+        self._pinholes = doors
         self.ike_daemon_obstacle = ""
 
     def nat_of(self, owned: OwnedRecord) -> str:
@@ -50,7 +50,7 @@ class Protection:
         record = owned.record
         if not _is_behind_nat(record) or self._addresses.moves_with_address(record):
             return ""
-        return "open" if self._doors.is_kept_open(record.client) else "closed"
+        return "open" if self._pinholes.is_kept_open(record.client) else "closed"
 
     def obstacle(self, owned: OwnedRecord) -> str:
         """Why an own client is unprotected even if a standby has a usable copy; empty if it is not."""
@@ -82,7 +82,7 @@ class Protection:
         is_reached = (
             not _is_behind_nat(record)
             or self._addresses.is_service_address(record.state.ike_sa.local.address)
-            or self._doors.has_any(record.client)
+            or self._pinholes.has_any(record.client)
         )
         return "" if is_reached else _BEHIND_NAT
 

@@ -12,8 +12,8 @@ from gossipsa.core.failover.case import Attempt, Case
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.open_doors import OpenDoors
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.failover.states import INSTALLED, Event, State
 from gossipsa.core.failover.turns import InstallQueue, Turns
@@ -47,13 +47,13 @@ class Takeovers(Part):
         turns: Turns,
         numbers: TakerNumbers,
         calls_client_of: Callable[[Holder], None],
-        open_doors: OpenDoors,
+        open_doors: NatPinholes,
     ) -> None:
         super().__init__(shared)
         self._turns = turns
         self._numbers = numbers
         self._calls_client_of = calls_client_of
-        self._open_doors = open_doors
+        self._pinholes = open_doors
         self._installs = Installs(shared, numbers=numbers)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
@@ -244,7 +244,7 @@ class Takeovers(Part):
             self.failed(case, "the IKE daemon is down", now_ns=now_ns)
             return
         known = record.state.ike_sa.remote
-        remote = attempt.remote or self._open_doors.seen_at(case.client, known, now_ns=now_ns)
+        remote = attempt.remote or self._pinholes.seen_at(case.client, known, now_ns=now_ns)
         if not self._installs.install(case, record, remote=remote):
             self.failed(case, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
@@ -298,7 +298,7 @@ class Takeovers(Part):
         if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
             self._free_slot(case)
         remotes = [redirect.remote]
-        if doors := self._open_doors.of(case.client, now_ns=now_ns):
+        if doors := self._pinholes.of(case.client, now_ns=now_ns):
             assert attempt.record is not None
             remotes += [attempt.record.state.ike_sa.remote, *doors]
         for remote in dict.fromkeys(remotes):

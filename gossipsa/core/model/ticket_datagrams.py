@@ -1,6 +1,6 @@
 """What a client's helper and gateways say to each other about tickets.
 
-The datagrams pass where IKE passes and concern no IKE daemon, as those of open doors do (core/model/knock.py):
+The datagrams pass where IKE passes and concern no IKE daemon, as those of open doors do (core/model/pinhole_datagrams.py):
 
     | SPI of the responder | SPI of the initiator | 46 | 0x20 | 37 | flags | ESP SPI | length |
     | kind | 0 | length | body |
@@ -32,7 +32,7 @@ from msgspec import Meta
 from nacl import bindings
 from nacl.exceptions import CryptoError
 
-from gossipsa.core.model.knock import GATEWAYS_MAX, Knock
+from gossipsa.core.model.pinhole_datagrams import GATEWAYS_MAX, PinholeKeepalive
 from gossipsa.identifiers import U32, GatewayName, IpAddress, Secret
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import HEADER_BYTES, Header, decode_header, encode_header
@@ -180,7 +180,7 @@ _DECODERS: dict[type, Decoder[SealedMessage | ClearMessage]] = {
 class TicketDatagram(msgspec.Struct, frozen=True, gc=False):
     """One of those above, not opened yet."""
 
-    about: Knock
+    about: PinholeKeepalive
     """The client: its IKE_SA, and the SPI under which it sends."""
     kind: type[SealedMessage | ClearMessage]
     head: bytes
@@ -208,13 +208,13 @@ def mark_of(gateway: GatewayName) -> bytes:
     return hashlib.blake2b(gateway.encode(), digest_size=MARK_BYTES, person=b"gossipsa mark").digest()
 
 
-def encode_clear(about: Knock, message: ClearMessage) -> bytes:
+def encode_clear(about: PinholeKeepalive, message: ClearMessage) -> bytes:
     """The datagram, without non-ESP marker."""
     body = encode(message)
     return _head(about, type(message), len(body)) + body
 
 
-def seal(about: Knock, message: SealedMessage, *, key: Secret, nonce: bytes) -> bytes:
+def seal(about: PinholeKeepalive, message: SealedMessage, *, key: Secret, nonce: bytes) -> bytes:
     """The datagram, without non-ESP marker. `nonce`: NONCE_BYTES random ones."""
     plain = encode(message)
     head = _head(
@@ -245,7 +245,7 @@ def peek_datagram(data: bytes) -> TicketDatagram | None:
     ):
         return None
     split = HEADER_BYTES + GENERIC_HEADER.size
-    about = Knock(IkeSpis(header.spi_r, header.spi_i), header.message_id)
+    about = PinholeKeepalive(IkeSpis(header.spi_r, header.spi_i), header.message_id)
     return TicketDatagram(about, kind, data[:split], data[split:])
 
 
@@ -279,7 +279,7 @@ def is_signed_resume(resume: Resume, *, gateway: bytes, key: bytes) -> bool:
     return is_signed(key, Domain.RESUME, resume.cookie + gateway + resume.ticket, resume.signature)
 
 
-def _head(about: Knock, kind: type[SealedMessage | ClearMessage], body_bytes: int) -> bytes:
+def _head(about: PinholeKeepalive, kind: type[SealedMessage | ClearMessage], body_bytes: int) -> bytes:
     length_bytes = GENERIC_HEADER.size + body_bytes
     header = Header(
         spi_i=about.spis.responder,

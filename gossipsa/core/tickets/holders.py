@@ -16,7 +16,7 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId, Endpoint
 
@@ -36,7 +36,7 @@ _PLACES_ENOUGH = 2
 class Holding(msgspec.Struct, gc=False):
     """One client, as of its last question."""
 
-    about: Knock
+    about: PinholeKeepalive
     source: Endpoint
     destination: Endpoint
     keys: tuple[bytes, ...]
@@ -67,7 +67,7 @@ class TicketHolders:
     def fetched(
         self,
         client: ClientId,
-        about: Knock,
+        about: PinholeKeepalive,
         *,
         source: Endpoint,
         destination: Endpoint,

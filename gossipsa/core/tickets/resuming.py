@@ -23,9 +23,9 @@ from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.knock import Knock
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.record import BROUGHT, ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.ticket import open_ticket, record_of
@@ -240,7 +240,7 @@ class BroughtTickets:
         holder = self._peers.holder(owner)
         return holder is not None and holder.boot == boot and self._peers.is_alive(owner)
 
-    def _is_known(self, about: Knock) -> bool:
+    def _is_known(self, about: PinholeKeepalive) -> bool:
         """True if the client is served here, or there is a copy that is as good as its ticket."""
         if self._store.of_ike_sa(about.spis) is not None:
             return True
@@ -261,10 +261,12 @@ class BroughtTickets:
         outcome = Outcome(cookie=message.cookie, result=result)
         self._send(event.destination, event.source, event.datagram.about, outcome)
 
-    def _send(self, source: Endpoint, destination: Endpoint, about: Knock, message: ClearMessage) -> None:
+    def _send(
+        self, source: Endpoint, destination: Endpoint, about: PinholeKeepalive, message: ClearMessage
+    ) -> None:
         self._outbox.do(SendIke(source=source, destination=destination, data=encode_clear(about, message)))
 
-    def _cookie(self, slot: int, about: Knock, source: Endpoint) -> bytes:
+    def _cookie(self, slot: int, about: PinholeKeepalive, source: Endpoint) -> bytes:
         self._cookie_key = self._cookie_key or self._entropy(_COOKIE_KEY_BYTES)
         said = b"".join(
             (
@@ -277,7 +279,7 @@ class BroughtTickets:
         )
         return hashlib.blake2b(said, key=self._cookie_key, digest_size=COOKIE_BYTES).digest()
 
-    def _is_cookie(self, cookie: bytes, about: Knock, source: Endpoint, now_ns: int) -> bool:
+    def _is_cookie(self, cookie: bytes, about: PinholeKeepalive, source: Endpoint, now_ns: int) -> bool:
         slot = now_ns // _COOKIE_NS
         return any(
             hmac.compare_digest(cookie, self._cookie(each, about, source))

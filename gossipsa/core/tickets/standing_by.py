@@ -11,8 +11,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from gossipsa.core.failover.open_doors import OPEN_NS
-from gossipsa.core.model.knock import Knock
+from gossipsa.core.failover.pinholes import OPEN_NS
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import StandBy, mark_of
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
@@ -27,7 +27,7 @@ Where = tuple[Endpoint, IkeSpis]
 class Standing(msgspec.Struct, frozen=True, gc=False):
     """A client that stands by."""
 
-    about: Knock
+    about: PinholeKeepalive
     source: Endpoint
     destination: Endpoint
     """Where it knocked: our own address."""
@@ -69,7 +69,13 @@ class StandingBy:
                 yield where
 
     def hear(
-        self, message: StandBy, about: Knock, *, source: Endpoint, destination: Endpoint, now_ns: int
+        self,
+        message: StandBy,
+        about: PinholeKeepalive,
+        *,
+        source: Endpoint,
+        destination: Endpoint,
+        now_ns: int,
     ) -> Standing:
         """A client knocks. With too many, it is answered and not remembered."""
         standing = Standing(about, source, destination, message.owner, message.has_copies, now_ns)

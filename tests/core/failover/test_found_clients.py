@@ -10,8 +10,8 @@ import pytest
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.coordinator import Coordinator
-from gossipsa.core.failover.open_doors import OpenDoors
 from gossipsa.core.failover.own_clients import OwnClients
+from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
@@ -38,7 +38,7 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
         shared,
         announcer=owner.announcer,
         calls_client_of=lambda _: None,
-        open_doors=OpenDoors(
+        open_doors=NatPinholes(
             store=shared.store,
             replicator=owner.replicator,
             takers=shared.told_addresses.of_takers,

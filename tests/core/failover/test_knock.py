@@ -4,9 +4,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.core.model.knock import (
+from gossipsa.core.model.pinhole_datagrams import (
     GATEWAYS_MAX,
-    Knock,
+    PinholeKeepalive,
     decode_answer,
     decode_knock,
     encode_answer,
@@ -15,7 +15,7 @@ from gossipsa.core.model.knock import (
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import IkeSpis
 
-KNOCK = Knock(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
+KNOCK = PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
 GATEWAYS = (ip_address("192.0.2.7"), ip_address("2001:db8::7"))
 
 

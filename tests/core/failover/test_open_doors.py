@@ -8,10 +8,10 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.open_doors import DOORS_MAX, OPEN_NS, Knocked
+from gossipsa.core.failover.pinholes import DOORS_MAX, OPEN_NS, PinholeKeepaliveReceived
 from gossipsa.core.model.effects import ActivateClient, Effect, SendIke
 from gossipsa.core.model.inputs import ClientChanged
-from gossipsa.core.model.knock import Knock, decode_answer
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import IkeSpis
@@ -32,12 +32,12 @@ class MasqueradedClient(RoamedClient):
 
     def knocks(self, source: Endpoint = ELSEWHERE) -> None:
         (status,) = self._cores.cores[TAKER].status(now_ns=self._cores.now_ns).clients
-        self._tell(Knocked(source=source, destination=at(TAKER), knock=knock_of(status)))
+        self._tell(PinholeKeepaliveReceived(source=source, destination=at(TAKER), knock=knock_of(status)))
 
 
-def knock_of(status: ClientStatus) -> Knock:
+def knock_of(status: ClientStatus) -> PinholeKeepalive:
     initiator, responder = (bytes.fromhex(word[:16]) for word in status.ike_spis.split())
-    return Knock(IkeSpis(initiator, responder), int(status.inbound_spis[-1], 16))
+    return PinholeKeepalive(IkeSpis(initiator, responder), int(status.inbound_spis[-1], 16))
 
 
 def at(name: GatewayName) -> Endpoint:
@@ -57,7 +57,7 @@ def test_client_whose_port_alone_differs_is_installed_once() -> None:
     (status,) = client._cores.cores[TAKER].status(now_ns=client._cores.now_ns).clients
     door = Endpoint(IPv4Address(status.remote.partition(":")[0]), 40_123)
     client._hears_at = door
-    client._tell(Knocked(source=door, destination=at(TAKER), knock=knock_of(status)))
+    client._tell(PinholeKeepaliveReceived(source=door, destination=at(TAKER), knock=knock_of(status)))
     client.lives(for_s=3)
     assert remotes(client.effects) == [door, door]
     called = {str(effect.destination) for effect in client.of(SendIke) if isinstance(effect, SendIke)}
@@ -67,7 +67,7 @@ def test_client_whose_port_alone_differs_is_installed_once() -> None:
 def test_client_is_called_where_its_record_says_as_well() -> None:
     client = RoamedClient()
     (status,) = client._cores.cores[TAKER].status(now_ns=client._cores.now_ns).clients
-    client._tell(Knocked(source=ELSEWHERE, destination=at(TAKER), knock=knock_of(status)))
+    client._tell(PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(TAKER), knock=knock_of(status)))
     client.lives(for_s=3)
     (activated,) = remotes(client.of(ActivateClient))
     assert activated != ELSEWHERE
@@ -100,8 +100,10 @@ def test_inventing_doors_does_not_drive_out_the_true_one() -> None:
     assert len(called) == DOORS_MAX + 1
 
 
-def _tell(cores: LinkedCores, gateway: GatewayName, knock: Knock) -> list[Effect]:
-    effects = cores.give(gateway, Knocked(source=ELSEWHERE, destination=at(gateway), knock=knock)).effects
+def _tell(cores: LinkedCores, gateway: GatewayName, knock: PinholeKeepalive) -> list[Effect]:
+    effects = cores.give(
+        gateway, PinholeKeepaliveReceived(source=ELSEWHERE, destination=at(gateway), knock=knock)
+    ).effects
     return [effect for effect in effects if isinstance(effect, SendIke)]
 
 
@@ -128,7 +130,7 @@ def test_stranger_is_told_nothing(cores: LinkedCores, wrong: str) -> None:
     knock = knock_of(status_of(cores, OWNER))
     spis = IkeSpis(knock.spis.initiator, bytes(8)) if wrong == "spis" else knock.spis
     esp_spi = knock.esp_spi + 1 if wrong == "esp_spi" else knock.esp_spi
-    assert _tell(cores, OWNER, Knock(spis, esp_spi)) == []
+    assert _tell(cores, OWNER, PinholeKeepalive(spis, esp_spi)) == []
 
 
 def test_all_is_forgotten_after_the_last_knock(cores: LinkedCores) -> None:

@@ -5,7 +5,7 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.core.model.knock import Knock, decode_answer, decode_knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import (
     TICKET_BYTES_MAX,
     BringTicket,
@@ -34,7 +34,7 @@ from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire.signing import SigningKey
 
-ABOUT = Knock(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
+ABOUT = PinholeKeepalive(IkeSpis(b"initiate", b"respond!"), 0xC1234567)
 KEY = channel_key(b"k" * 36, b"")
 NONCE = bytes(range(24))
 HERE, THERE = mark_of(GatewayName("one")), mark_of(GatewayName("two"))

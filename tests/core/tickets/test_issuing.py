@@ -8,7 +8,7 @@ import pytest
 
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import ClientChanged
-from gossipsa.core.model.knock import Knock
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import (
     Fetch,
     Issued,
@@ -54,7 +54,7 @@ def ask(
     spis: IkeSpis = STATE.ike_sa.spis,
 ) -> Issued | None:
     """What a gateway answers."""
-    about = Knock(spis, STATE.children[0].inbound_spi)
+    about = PinholeKeepalive(spis, STATE.children[0].inbound_spi)
     data = seal(about, Fetch(key=HELPER, edition=edition), key=key or key_of(STATE), nonce=bytes(24))
     datagram = peek_datagram(data)
     assert datagram is not None

@@ -36,7 +36,7 @@ _ADDRESS_TYPES: dict[int, type[IPv4Address | IPv6Address]] = {
 }
 
 
-class Knock(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class PinholeKeepalive(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whose way is to be kept open."""
 
     spis: IkeSpis
@@ -44,24 +44,24 @@ class Knock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Under which the client sends: its gateway finds it by that."""
 
 
-def encode_knock(knock: Knock) -> bytes:
+def encode_knock(knock: PinholeKeepalive) -> bytes:
     """The datagram, without non-ESP marker."""
     return encode_header(_header(knock, is_answer=False, length_bytes=HEADER_BYTES))
 
 
-def decode_knock(data: bytes) -> Knock | None:
+def decode_knock(data: bytes) -> PinholeKeepalive | None:
     """None if `data` is anything else."""
     return _decode(data, is_answer=False) if len(data) == HEADER_BYTES else None
 
 
-def encode_answer(knock: Knock, addresses: Iterable[IpAddress]) -> bytes:
+def encode_answer(knock: PinholeKeepalive, addresses: Iterable[IpAddress]) -> bytes:
     """Where gateways are that would take the client, at most GATEWAYS_MAX of them."""
     first_type, chain = encode_chain([additional_address(each) for each in list(addresses)[:GATEWAYS_MAX]])
     body = GENERIC_HEADER.pack(first_type, 0, GENERIC_HEADER.size + len(chain)) + chain
     return encode_header(_header(knock, is_answer=True, length_bytes=HEADER_BYTES + len(body))) + body
 
 
-def decode_answer(data: bytes) -> tuple[Knock, tuple[IpAddress, ...]] | None:
+def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]] | None:
     """To which knock, and what; None if `data` is anything else."""
     knock = _decode(data, is_answer=True)
     if knock is None or len(data) < HEADER_BYTES + GENERIC_HEADER.size:
@@ -83,7 +83,7 @@ def decode_answer(data: bytes) -> tuple[Knock, tuple[IpAddress, ...]] | None:
     return knock, tuple(addresses)
 
 
-def _header(knock: Knock, *, is_answer: bool, length_bytes: int) -> Header:
+def _header(knock: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> Header:
     return Header(
         spi_i=knock.spis.responder,
         spi_r=knock.spis.initiator,
@@ -98,7 +98,7 @@ def _header(knock: Knock, *, is_answer: bool, length_bytes: int) -> Header:
     )
 
 
-def _decode(data: bytes, *, is_answer: bool) -> Knock | None:
+def _decode(data: bytes, *, is_answer: bool) -> PinholeKeepalive | None:
     try:
         header = decode_header(data)
     except IkeMessageError:
@@ -110,4 +110,4 @@ def _decode(data: bytes, *, is_answer: bool) -> Knock | None:
         or header.is_initiator == is_answer
     ):
         return None
-    return Knock(IkeSpis(header.spi_r, header.spi_i), header.message_id)
+    return PinholeKeepalive(IkeSpis(header.spi_r, header.spi_i), header.message_id)

@@ -12,7 +12,7 @@ from functools import lru_cache
 
 from gossipsa.client.connection import Connection
 from gossipsa.client.outgoing import RETRY_NS, Outgoing
-from gossipsa.core.model.knock import decode_answer, encode_knock
+from gossipsa.core.model.pinhole_datagrams import decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -29,7 +29,7 @@ _ASK_SOON = 12
 """So often at most."""
 
 
-class Answer(StrEnum):
+class StandbyList(StrEnum):
     """Of a gateway that was asked which others would take over."""
 
     AWAITED = "awaited"
@@ -62,7 +62,7 @@ def _no_tickets(_: Connection) -> Mapping[IpAddress, bytes]:
     return {}
 
 
-class DoorKeeper:
+class PinholeKeeper:
     """Keeps ways open for all connections.
 
     Attributes:
@@ -135,13 +135,13 @@ class DoorKeeper:
             deadlines += [due_ns for _, _, due_ns in self._knocks(kept)]
         return min(deadlines, default=None)
 
-    def doors(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], Answer]]:
+    def doors(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList]]:
         """Each connection, from where it can be reached besides, and what its gateway says to that."""
         for kept in self._kept.values():
             if kept.told is not None:
-                answer = Answer.GIVEN
+                answer = StandbyList.GIVEN
             else:
-                answer = Answer.AWAITED if kept.asked < _SILENT_AFTER else Answer.NONE
+                answer = StandbyList.AWAITED if kept.asked < _SILENT_AFTER else StandbyList.NONE
             yield kept.connection, self._gateways(kept), answer
 
     def _knocks(self, kept: _Kept) -> Iterator[tuple[Endpoint, bytes, int]]:

@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterable
 
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.knock import Knock, encode_answer
 from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_answer
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -31,15 +31,15 @@ _ASKING_NS = 200_000_000_000
 """After a question: helpers ask every minute."""
 
 
-class Knocked(Input, frozen=True):
+class PinholeKeepaliveReceived(Input, frozen=True):
     """A client's helper keeps a way open from a gateway, or asks from which ones it should."""
 
     source: Endpoint
     destination: Endpoint
-    knock: Knock
+    knock: PinholeKeepalive
 
 
-class OpenDoors:
+class NatPinholes:
     """The doors of all clients whose copies are here.
 
     Args:
@@ -58,14 +58,14 @@ class OpenDoors:
         self._replicator = replicator
         self._takers = takers
         self._outbox = outbox
-        self._doors: OrderedDict[ClientId, dict[Endpoint, int]] = OrderedDict()
+        self._pinholes: OrderedDict[ClientId, dict[Endpoint, int]] = OrderedDict()
         """When each was last knocked from. Who knocked last is last."""
         self._own: OrderedDict[ClientId, int] = OrderedDict()
         """Own clients whose helpers run, and when they last asked; the last one is last."""
 
     def __len__(self) -> int:
         """Clients that have any."""
-        return len(self._doors)
+        return len(self._pinholes)
 
     def is_kept_open(self, client: ClientId) -> bool:
         """True for an own client beside which a helper runs: whoever takes it over can reach it."""
@@ -73,11 +73,11 @@ class OpenDoors:
 
     def has_any(self, client: ClientId) -> bool:
         """True for another gateway's client that keeps a pinhole open for us."""
-        return client in self._doors
+        return client in self._pinholes
 
     def of(self, client: ClientId, *, now_ns: int) -> tuple[Endpoint, ...]:
         """Those that are open, the oldest first."""
-        known = self._doors.get(client, {})
+        known = self._pinholes.get(client, {})
         return tuple(door for door, knocked_ns in known.items() if now_ns < knocked_ns + OPEN_NS)
 
     def seen_at(self, client: ClientId, known: Endpoint, *, now_ns: int) -> Endpoint:
@@ -86,7 +86,7 @@ class OpenDoors:
         beside = [door for door in self.of(client, now_ns=now_ns) if door.address == known.address]
         return beside[0] if len(beside) == 1 else known
 
-    def hear(self, event: Knocked, *, now_ns: int) -> ClientId | None:
+    def hear(self, event: PinholeKeepaliveReceived, *, now_ns: int) -> ClientId | None:
         """Returns the client if it can be reached at one more address since a moment."""
         record = self._store.of_ike_sa(event.knock.spis)
         if record is None:
@@ -96,24 +96,24 @@ class OpenDoors:
         is_new = event.source not in open_doors
         if is_new and len(open_doors) >= DOORS_MAX:
             return None
-        known = self._doors.pop(record.client, {})
-        self._doors[record.client] = {door: known[door] for door in open_doors} | {event.source: now_ns}
+        known = self._pinholes.pop(record.client, {})
+        self._pinholes[record.client] = {door: known[door] for door in open_doors} | {event.source: now_ns}
         return record.client if is_new else None
 
     def forget_closed(self, *, now_ns: int) -> None:
         """Called about each second."""
-        while self._doors:
-            client, doors = next(iter(self._doors.items()))
+        while self._pinholes:
+            client, doors = next(iter(self._pinholes.items()))
             if now_ns < max(doors.values()) + OPEN_NS:
                 break
-            del self._doors[client]
+            del self._pinholes[client]
         while self._own:
             client, asked_ns = next(iter(self._own.items()))
             if now_ns < asked_ns + _ASKING_NS:
                 break
             del self._own[client]
 
-    def _answer(self, event: Knocked, now_ns: int) -> None:
+    def _answer(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
         client = self._replicator.index.with_inbound_spi(event.knock.esp_spi)
         owned = self._replicator.get(client) if client is not None else None
         if client is None or owned is None or owned.record.state.ike_sa.spis != event.knock.spis:
