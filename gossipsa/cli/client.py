@@ -60,7 +60,7 @@ def _client(options: argparse.Namespace) -> None:
     import logging  # noqa: PLC0415
 
     from gossipsa.backends.kernel.architecture import require_supported  # noqa: PLC0415
-    from gossipsa.client.helper import run_client  # noqa: PLC0415
+    from gossipsa.client.agent import run_client  # noqa: PLC0415
 
     require_supported()
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format="%(message)s")

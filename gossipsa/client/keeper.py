@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.outgoing import Outgoing
+from gossipsa.client.datagram import AgentDatagram
 from gossipsa.client.pinhole_keeper import PinholeKeeper, StandbyList
 from gossipsa.client.ticket_keeper import TicketKeeper, TicketView
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -41,12 +41,12 @@ class Keeper:
         """True if there may be something to send, or to tell the user."""
         return self._pinholes.hear(source, data) or self.tickets.hear(source, data, now_ns=now_ns)
 
-    def take_due(self, now_ns: int) -> Iterator[Outgoing]:
+    def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
         """What is to be sent now."""
         yield from self.tickets.take_due(now_ns)
         yield from self._pinholes.take_due(now_ns)
 
-    def retry(self, unsent: Outgoing, *, now_ns: int) -> None:
+    def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """There was no way to send this."""
         self.tickets.retry(unsent, now_ns=now_ns)
         self._pinholes.retry(unsent, now_ns=now_ns)

@@ -11,7 +11,7 @@ from enum import StrEnum
 from functools import lru_cache
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.outgoing import RETRY_NS, Outgoing
+from gossipsa.client.datagram import RETRY_NS, AgentDatagram
 from gossipsa.core.model.pinhole_datagrams import decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
@@ -108,7 +108,7 @@ class PinholeKeeper:
         before, kept.told = kept.told, tuple(filter(may_be_gateway, answer[1]))
         return kept.told != before
 
-    def take_due(self, now_ns: int) -> Iterator[Outgoing]:
+    def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
         """What is to be sent now."""
         for kept in self._kept.values():
             connection = kept.connection
@@ -116,13 +116,13 @@ class PinholeKeeper:
                 kept.asked += 1
                 is_soon = not kept.named and kept.asked < _ASK_SOON
                 kept.ask_ns = now_ns + (_ASK_AGAIN_NS if is_soon else _ASK_INTERVAL_NS)
-                yield Outgoing(connection.local, connection.gateway, _encoded(connection.knock))
+                yield AgentDatagram(connection.local, connection.gateway, _encoded(connection.knock))
             for door, data, due_ns in self._knocks(kept):
                 if now_ns >= due_ns:
                     kept.knocked[door] = now_ns + KNOCK_INTERVAL_NS, data
-                    yield Outgoing(connection.local, door, data)
+                    yield AgentDatagram(connection.local, door, data)
 
-    def retry(self, unsent: Outgoing, *, now_ns: int) -> None:
+    def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """There was no way to send this."""
         for kept in self._kept.values():
             if kept.knocked.get(unsent.destination, (0, b""))[1] == unsent.data:

@@ -16,7 +16,7 @@ from functools import lru_cache
 import msgspec
 
 from gossipsa.client.connection import Connection
-from gossipsa.client.outgoing import RETRY_NS, Outgoing
+from gossipsa.client.datagram import RETRY_NS, AgentDatagram
 from gossipsa.client.pinhole_keeper import may_be_gateway
 from gossipsa.core.model.ticket_datagrams import (
     NONCE_BYTES,
@@ -203,7 +203,7 @@ class TicketKeeper:
                 return True
         return False
 
-    def take_due(self, now_ns: int) -> Iterator[Outgoing]:
+    def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
         """What is to be sent now."""
         for kept in self._kept.values():
             if kept.has_ticket and now_ns >= kept.until_ns:
@@ -217,9 +217,9 @@ class TicketKeeper:
                 kept.not_before_ns[trial.gateway] = now_ns + _AGAIN_NS
                 resume = sign_resume(self._key, asked=trial.asked, ticket=kept.issued.ticket)
                 connection = kept.connection
-                yield Outgoing(connection.local, trial.gateway, encode_clear(connection.knock, resume))
+                yield AgentDatagram(connection.local, trial.gateway, encode_clear(connection.knock, resume))
 
-    def retry(self, unsent: Outgoing, *, now_ns: int) -> None:
+    def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """There was no way to send this: it says nothing about the gateway."""
         for kept in self._kept.values():
             if kept.fetched == unsent.data:
@@ -268,7 +268,7 @@ class TicketKeeper:
         reason = kept.issued.reason if kept.issued is not None and kept.refused > _REFUSED_AT_FIRST else ""
         return TicketView(reason=kept.no_key or reason)
 
-    def _fetch(self, kept: _Kept, key: Secret, now_ns: int) -> Outgoing:
+    def _fetch(self, kept: _Kept, key: Secret, now_ns: int) -> AgentDatagram:
         kept.unanswered += 1
         kept.fetched_ns = now_ns
         is_soon = kept.unanswered <= _SILENT_AFTER
@@ -277,7 +277,7 @@ class TicketKeeper:
         fetch = Fetch(key=self._key.public, edition=edition)
         connection = kept.connection
         kept.fetched = seal(connection.knock, fetch, key=key, nonce=self._entropy(NONCE_BYTES))
-        return Outgoing(connection.local, connection.gateway, kept.fetched)
+        return AgentDatagram(connection.local, connection.gateway, kept.fetched)
 
     def _take_ticket(self, kept: _Kept, source: Endpoint, datagram: TicketDatagram, now_ns: int) -> bool:
         if not kept.unanswered or kept.key is None or source != kept.connection.gateway:

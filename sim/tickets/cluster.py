@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from gossipsa.client.connection import Connection
+from gossipsa.client.datagram import AgentDatagram
 from gossipsa.client.keeper import Keeper
-from gossipsa.client.outgoing import Outgoing
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
 from gossipsa.core.model.ticket_datagrams import channel_key, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
@@ -75,7 +75,7 @@ class TicketCluster(Cluster):
             helper.tickets.take_key(connection, channel_key_of(client))
         self._send(client, helper.take_due(self.clock.now_ns))
 
-    def _send(self, client: Client, datagrams: Iterable[Outgoing]) -> None:
+    def _send(self, client: Client, datagrams: Iterable[AgentDatagram]) -> None:
         for each in datagrams:
             if each.destination.address not in self._by_ike:
                 # An answer to a knock that was damaged on its way named it.

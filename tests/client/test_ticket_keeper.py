@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from gossipsa.client.connection import Connection
+from gossipsa.client.datagram import AgentDatagram
 from gossipsa.client.keeper import Keeper
-from gossipsa.client.outgoing import Outgoing
 from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock
 from gossipsa.core.model.ticket_datagrams import (
@@ -65,7 +65,7 @@ class Laptop:
         for connection in self.keeper.tickets.without_key():
             self.keeper.tickets.take_key(connection, key)
 
-    def sent(self, kind: type, *, after_s: float = 0) -> list[tuple[Outgoing, object]]:
+    def sent(self, kind: type, *, after_s: float = 0) -> list[tuple[AgentDatagram, object]]:
         """What of one kind is sent now, each opened."""
         self.now_ns += int(after_s * _S)
         found = []

@@ -10,7 +10,7 @@ RETRY_NS = 2_000_000_000
 """After a datagram that could not be sent: there is no network yet."""
 
 
-class Outgoing(msgspec.Struct, frozen=True):
+class AgentDatagram(msgspec.Struct, frozen=True):
     """A datagram, without non-ESP marker."""
 
     source: Endpoint

@@ -20,9 +20,9 @@ from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
+from gossipsa.client.datagram import AgentDatagram
 from gossipsa.client.keeper import Keeper
 from gossipsa.client.key_teller import KeyTeller, start_key_teller
-from gossipsa.client.outgoing import Outgoing
 from gossipsa.client.own_network import (
     follow_changes,
     open_changes,
@@ -70,7 +70,7 @@ async def _run(settings: ClientSettings, channel: socket.socket) -> None:
         open_changes() as changes,
     ):
         keep_capabilities()
-        helper = Helper(settings, sockets, KeyTeller(channel))
+        helper = ClientAgent(settings, sockets, KeyTeller(channel))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_end_on_signal, nursery.cancel_scope)
             nursery.start_soon(sockets.run)
@@ -87,7 +87,7 @@ async def _run(settings: ClientSettings, channel: socket.socket) -> None:
                 helper.say_goodbye()
 
 
-class Helper:
+class ClientAgent:
     """Everything but the sockets."""
 
     def __init__(self, settings: ClientSettings, sockets: IkeSockets, keys: KeyTeller) -> None:
@@ -251,7 +251,7 @@ class Helper:
                 CLIENT_FILE,
             )
 
-    async def _send(self, due: Outgoing) -> None:
+    async def _send(self, due: AgentDatagram) -> None:
         is_marked = due.source.port in (_IKE_PORT, self._settings.port)
         try:
             await self._sockets.send(
