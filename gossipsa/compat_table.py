@@ -9,7 +9,7 @@ MOVED = {
     "address_means.command": "backends.addresses.command",
     "address_means.host": "backends.addresses.host",
     "address_means.lan": "backends.addresses.lan",
-    "address_means.means": "backends.addresses.means",
+    "address_means.means": "backends.addresses.backend",
     "address_means.neighbours": "backends.addresses.neighbours",
     "address_means.route": "backends.addresses.route",
     "address_means.settings": "backends.addresses.settings",
@@ -338,12 +338,18 @@ MOVED_FROM_0_1 = {
 """The same for the modules of version 0.1.0 that version 0.2.0 did not have."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "address_means.command": {"Command": "CommandBackend"},
+    "address_means.lan": {"Lan": "LanBackend"},
+    "address_means.means": {"AddressMeans": "AddressBackend"},
+    "address_means.route": {"Route": "RouteBackend"},
+    "address_means.settings": {"MeansSettings": "AddressBackendSettings"},
     "addresses.paths": {"Paths": "PathProbes"},
     "calls.redirect": {"Paths": "PathProber"},
     "calls.told_addresses": {"ToldAddresses": "AdvertisedAddresses"},
     "client.door_keeper": {"DoorKeeper": "PinholeKeeper", "Answer": "StandbyList"},
     "client.helper": {"Helper": "ClientAgent"},
     "client.outgoing": {"Outgoing": "AgentDatagram"},
+    "core.inputs": {"MeansChanged": "CapabilitiesChanged"},
     "doors.knock": {"Knock": "PinholeKeepalive"},
     "doors.open_doors": {"OpenDoors": "NatPinholes", "Knocked": "PinholeKeepaliveReceived"},
     "message_ids.windows": {"IkeWindows": "MessageIdSync"},

@@ -13,11 +13,11 @@ import trio
 
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
     IkeDaemonStarted,
     IkeDaemonStopped,
-    MeansChanged,
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
@@ -26,6 +26,7 @@ from gossipsa.ipsec.security_association import ChildSa, ClientState
 __all__ = [
     "ActivateClient",
     "Answer",
+    "CapabilitiesChanged",
     "ClientChanged",
     "ClientDeleted",
     "ExpectRequest",
@@ -34,11 +35,10 @@ __all__ = [
     "IkeDaemonStarted",
     "IkeDaemonStopped",
     "ImportClient",
-    "MeansChanged",
 ]
 
 
-IkeDaemonEvent = ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonStopped | MeansChanged
+IkeDaemonEvent = ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonStopped | CapabilitiesChanged
 
 
 class ImportClient(msgspec.Struct, frozen=True, kw_only=True):

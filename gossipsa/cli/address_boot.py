@@ -8,8 +8,8 @@ import time
 
 import trio
 
+from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
-from gossipsa.backends.addresses.means import open_means
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, IKE_SPI_BYTES, BootId, Epoch, IpAddress

@@ -346,7 +346,7 @@ class Gateway:
             case inputs.AddressesFound(addresses=addresses):
                 if self._own_metadata.serve_at(addresses):
                     self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
-                    self._clients.handle(inputs.MeansChanged(), now_ns=now_ns)
+                    self._clients.handle(inputs.CapabilitiesChanged(), now_ns=now_ns)
                 self._clients.handle(event, now_ns=now_ns)
             case inputs.MeshAddressFound(address=address):
                 self._port.move_to(Endpoint(address, self._settings.mesh_endpoint.port), now_ns=now_ns)

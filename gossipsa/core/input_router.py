@@ -134,7 +134,7 @@ class InputRouter:
                     parts.eligibility.means_changed()
             case inputs.Observed(report=report):
                 parts.outbox.do(report)
-            case inputs.MeansChanged():
+            case inputs.CapabilitiesChanged():
                 parts.eligibility.means_changed()
             case inputs.PacketLimitReached():
                 parts.ceilings.packet_limit_reached(event, now_ns=now_ns)

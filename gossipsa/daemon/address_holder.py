@@ -18,9 +18,9 @@ from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
 if TYPE_CHECKING:
     # Loads pyroute2, which the in-memory kernel does without.
+    from gossipsa.backends.addresses.backend import AddressBackend
     from gossipsa.backends.addresses.client_packets import ClientPackets
     from gossipsa.backends.addresses.host import PlacedAddress
-    from gossipsa.backends.addresses.means import AddressMeans
 
 
 logger = logging.getLogger(__name__)
@@ -43,7 +43,7 @@ class AddressHolder:
 
     def __init__(
         self,
-        means: AddressMeans,
+        means: AddressBackend,
         *,
         settings: AddressSettings,
         listed: Callable[[], Awaitable[list[IpAddress]]],

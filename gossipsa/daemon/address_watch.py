@@ -98,9 +98,9 @@ class AddressWatch:
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
         # Loads pyroute2, which the in-memory kernel does without.
+        from gossipsa.backends.addresses.backend import open_means  # noqa: PLC0415
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
         from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
-        from gossipsa.backends.addresses.means import open_means  # noqa: PLC0415
 
         assert configuration.xfrm is not None
         host = HostAddresses()

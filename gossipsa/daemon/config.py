@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from gossipsa.backends.addresses.settings import KINDS, MeansSettings, take_linked
+from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -45,7 +45,7 @@ IKE_NAT_PORT = 4500
 
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
-_DEFAULT_MEANS = MeansSettings()
+_DEFAULT_MEANS = AddressBackendSettings()
 _TABLES = (
     "gateway",
     "mesh",
@@ -134,7 +134,7 @@ class Configuration:
     There is no authentication, so restrict access with a firewall. If this is not set, metrics are available
     only from `gossipsa metrics`."""
     log: LogConfiguration
-    address_means: MeansSettings = _DEFAULT_MEANS
+    address_means: AddressBackendSettings = _DEFAULT_MEANS
     """How this host attracts the traffic for the service addresses that it holds."""
     seed_names: tuple[SeedName, ...] = ()
     """The entries of `[mesh] seeds` that are DNS names. `gateway.seeds` has the addresses."""
@@ -216,7 +216,7 @@ def load_configuration(file: Path) -> Configuration:
             "", 'service addresses need [kernel] backend = "xfrm"; remove `own` and `takes`'
         )
     address_means = addresses.take_settings(
-        MeansSettings(),
+        AddressBackendSettings(),
         exclude=frozenset({"by", "command", "linked"}),
         linked=take_linked(addresses, service_addresses),
         by=addresses.take_choice("by", KINDS, "lan"),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from gossipsa.backends.addresses.settings import MeansSettings
+from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model.settings import (
@@ -55,7 +55,7 @@ KEYS: dict[str, dict[str, Source]] = {
         "probe_port": Source(Configuration, "ike_probe_port"),
         **fields_as_keys(CharonSettings),
     },
-    "addresses": {**fields_as_keys(AddressSettings), **fields_as_keys(MeansSettings)},
+    "addresses": {**fields_as_keys(AddressSettings), **fields_as_keys(AddressBackendSettings)},
     "kernel": {
         "backend": Source(Configuration, "xfrm"),
         "counters_interval_ms": Source(Configuration, "counters_interval_s"),

@@ -25,6 +25,7 @@ from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Report
 from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
     ClientsAdopted,
@@ -32,7 +33,6 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStarted,
     Input,
     LeaveRequested,
-    MeansChanged,
     PacketLimitReached,
     Started,
     TrustListGiven,
@@ -358,7 +358,7 @@ class Service:
             case IkeDaemonStarted():
                 self._ike_daemon_seen.set()
                 self._addresses.look_again()
-            case MeansChanged():
+            case CapabilitiesChanged():
                 self._addresses.look_again()
 
     async def _follow_limits(self, inputs: trio.MemorySendChannel[Input]) -> None:

@@ -11,7 +11,7 @@ from functools import partial
 from ipaddress import IPv4Network
 from typing import Any
 
-from gossipsa.backends.addresses.lan import Lan
+from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.addresses.paths import OPEN_NS
 from gossipsa.core.model.effects import AddressEffect, TakeAddress
@@ -121,7 +121,7 @@ class ServiceHost(Host):
             process.feed(AddressFailed(address=address, reason="the host denies it"))
         else:
             self._take(address, effect.epoch.counter)
-            for after_s in Lan.announced_after_s:
+            for after_s in LanBackend.announced_after_s:
                 self.clock.after(int(after_s * SECOND_NS), partial(self._announce, effect, process))
             process.feed(AddressTaken(address=address))
 

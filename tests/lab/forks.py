@@ -23,7 +23,7 @@ _DAEMON = (
     "gossipsa.backends.kernel.xfrm.kernel",
     "gossipsa.backends.kernel.xfrm.preload",
     "gossipsa.backends.strongswan.adapter",
-    "gossipsa.backends.addresses.means",
+    "gossipsa.backends.addresses.backend",
 )
 """Imported late by the daemon itself."""
 _LIBC = ctypes.CDLL(None, use_errno=True)

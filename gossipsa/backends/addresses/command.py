@@ -29,8 +29,8 @@ class CommandFailedError(GossipsaError):
     """The operator's program failed. The text includes the end of its standard error."""
 
 
-class Command:
-    """The `AddressMeans` for `by = "command"`.
+class CommandBackend:
+    """The `AddressBackend` for `by = "command"`.
 
     Args:
         command: the program and its first arguments.

@@ -9,8 +9,8 @@ from gossipsa.backends.addresses.neighbours import announce
 from gossipsa.identifiers import Epoch, IpAddress
 
 
-class Lan:
-    """The `AddressMeans` for `by = "lan"`.
+class LanBackend:
+    """The `AddressBackend` for `by = "lan"`.
 
     Args:
         interface: the interface's name; empty to use the one whose network contains the address.

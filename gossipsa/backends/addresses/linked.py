@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import trio
 
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
-from gossipsa.backends.addresses.lan import Lan
+from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
@@ -21,7 +21,7 @@ logger = logging.getLogger(__name__)
 
 
 class LinkedLan:
-    """Implements `AddressMeans` for service addresses on a LAN that have linked addresses.
+    """Implements `AddressBackend` for service addresses on a LAN that have linked addresses.
 
     A linked address is added after its service address and removed before it. A daemon that is killed
     halfway therefore never leaves one behind on its own.
@@ -31,13 +31,13 @@ class LinkedLan:
         links: the linked addresses of each service address.
     """
 
-    announced_after_s = Lan.announced_after_s
+    announced_after_s = LanBackend.announced_after_s
 
     def __init__(
         self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
     ) -> None:
-        self._service = Lan(host, interface=interface)
-        self._linked = Lan(host, interface="")
+        self._service = LanBackend(host, interface=interface)
+        self._linked = LanBackend(host, interface="")
         self._links = links
         self._changing = trio.Lock()
 

@@ -15,8 +15,8 @@ from gossipsa.identifiers import Epoch, IpAddress
 DEVICE = "gossipsa"
 
 
-class Route:
-    """The `AddressMeans` for `by = "route"`.
+class RouteBackend:
+    """The `AddressBackend` for `by = "route"`.
 
     Args:
         interface: the interface's name; empty to create a dummy device.

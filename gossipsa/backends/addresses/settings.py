@@ -16,7 +16,7 @@ INTERFACE_CHARACTERS_MAX = 15
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class MeansSettings:
+class AddressBackendSettings:
     """Settings of `[addresses]` that concern the host.
 
     Raises:

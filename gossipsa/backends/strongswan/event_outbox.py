@@ -10,7 +10,7 @@ from itertools import count
 import trio
 
 from gossipsa.backends.batches import AT_ONCE_MAX
-from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted, IkeDaemonEvent, MeansChanged
+from gossipsa.backends.ike_daemon import CapabilitiesChanged, ClientChanged, ClientDeleted, IkeDaemonEvent
 from gossipsa.identifiers import ClientId
 
 
@@ -19,18 +19,18 @@ class EventOutbox:
 
     def __init__(self) -> None:
         self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](AT_ONCE_MAX)
-        self._pending: dict[ClientId | int | type[MeansChanged], IkeDaemonEvent] = {}
+        self._pending: dict[ClientId | int | type[CapabilitiesChanged], IkeDaemonEvent] = {}
         self._numbers = count()
         self._wake = trio.Event()
 
     def put(self, event: IkeDaemonEvent) -> None:
         """Append an event, dropping any queued event of the same client."""
-        key: ClientId | int | type[MeansChanged]
+        key: ClientId | int | type[CapabilitiesChanged]
         match event:
             case ClientChanged(client=client) | ClientDeleted(client=client):
                 key = client
-            case MeansChanged():
-                key = MeansChanged
+            case CapabilitiesChanged():
+                key = CapabilitiesChanged
             case _:
                 key = next(self._numbers)
         self._pending.pop(key, None)

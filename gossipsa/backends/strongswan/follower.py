@@ -16,11 +16,11 @@ import trio
 
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import (
+    CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
     IkeDaemonStarted,
     IkeDaemonStopped,
-    MeansChanged,
 )
 from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
 from gossipsa.backends.strongswan.client_table import ClientTable, Neglected
@@ -378,7 +378,7 @@ class CharonFollower:
         is_loading = session.connections is None and age_s < self._settings.connections_wait_ns / 1e9
         if connections != session.connections and (connections or not is_loading):
             session.connections = connections
-            self.outbox.put(MeansChanged())
+            self.outbox.put(CapabilitiesChanged())
         return connections
 
     async def connecting(self, session: Session) -> tuple[IpAddress, ...]:

@@ -154,7 +154,7 @@ class ClientsChecked(Input, frozen=True):
     """Why each client could not be taken over here; an empty text if it could. Fit for a log."""
 
 
-class MeansChanged(Input, frozen=True):
+class CapabilitiesChanged(Input, frozen=True):
     """The IKE daemon has another configuration, or the gateway other addresses: what was found out about
     clients that could be taken over may not hold any more."""
 

@@ -9,10 +9,10 @@ from ipaddress import ip_address, ip_network
 import pytest
 import trio
 
-from gossipsa.backends.addresses.command import Command, CommandFailedError
+from gossipsa.backends.addresses.command import CommandBackend, CommandFailedError
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
-from gossipsa.backends.addresses.lan import Lan
-from gossipsa.backends.addresses.route import Route
+from gossipsa.backends.addresses.lan import LanBackend
+from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.core.model.effects import LeaveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
@@ -64,7 +64,7 @@ def frames(listener, *, wanted):
 
 @inside
 async def test_inside_neighbours_are_told_of_an_address(link, host):
-    lan = Lan(host, interface="")
+    lan = LanBackend(host, interface="")
     await lan.take(SERVICE, EPOCH)
     assert f"{SERVICE}/32" in ip("address", "show", "near")
     frame = frames(link, wanted=SERVICE.packed)
@@ -82,7 +82,7 @@ async def test_inside_neighbours_are_told_of_an_address(link, host):
 
 @inside
 async def test_inside_neighbours_are_told_of_an_ipv6_address(link, host):
-    lan = Lan(host, interface="near")
+    lan = LanBackend(host, interface="near")
     await lan.take(SERVICE_6, EPOCH)
     shown = ip("-6", "address", "show", "near")
     assert f"{SERVICE_6}/128" in shown
@@ -99,7 +99,10 @@ async def test_inside_neighbours_are_told_of_an_ipv6_address(link, host):
 @inside
 async def test_inside_an_address_that_cannot_be_announced_is_removed(link, host):
     ip("link", "set", "near", "down")
-    for method in (Lan(host, interface="near"), Route(host, interface="near", protocol=99, table=254)):
+    for method in (
+        LanBackend(host, interface="near"),
+        RouteBackend(host, interface="near", protocol=99, table=254),
+    ):
         with pytest.raises(KernelError):
             await method.take(SERVICE, EPOCH)
         assert str(SERVICE) not in ip("address")
@@ -108,16 +111,16 @@ async def test_inside_an_address_that_cannot_be_announced_is_removed(link, host)
 @inside
 async def test_inside_an_address_of_no_network_here_needs_an_interface(link, host):
     with pytest.raises(KernelError, match=r"set `\[addresses\] interface`"):
-        await Lan(host, interface="").take(ip_address("198.51.100.1"), EPOCH)
+        await LanBackend(host, interface="").take(ip_address("198.51.100.1"), EPOCH)
     with pytest.raises(KernelError, match="no interface"):
-        await Lan(host, interface="nowhere").take(SERVICE, EPOCH)
+        await LanBackend(host, interface="nowhere").take(SERVICE, EPOCH)
 
 
 @inside
 @pytest.mark.parametrize("address", [SERVICE, SERVICE_6])
 async def test_inside_the_route_of_the_latest_holder_has_the_lowest_metric(link, host, address):
     # Not every kernel has dummy devices.
-    route = Route(host, interface="near", protocol=118, table=254)
+    route = RouteBackend(host, interface="near", protocol=118, table=254)
     await route.take(address, EPOCH)
     await route.take(address, Epoch(4, EPOCH.boot))
     (shown,) = ip(f"-{address.version}", "route", "show", "proto", "118").splitlines()
@@ -136,13 +139,15 @@ async def test_inside_the_route_of_the_latest_holder_has_the_lowest_metric(link,
 @pytest.mark.parametrize("address", [SERVICE, SERVICE_6])
 async def test_inside_an_address_stays_on_the_host_when_its_epoch_rises(link, host, address):
     """Clients speak to it all the time. One that goes and comes back changes places with its neighbour."""
-    route = Route(host, interface="near", protocol=118, table=254)
+    route = RouteBackend(host, interface="near", protocol=118, table=254)
     await route.take(address, EPOCH)
     await route.take(address + 1, EPOCH)
     there = [placed.address for placed in await host.listed()]
     # As gossipsa does that began anew, and then hears of its earlier epoch.
     for counter in (4, 5):
-        await Route(host, interface="near", protocol=118, table=254).take(address, Epoch(counter, EPOCH.boot))
+        await RouteBackend(host, interface="near", protocol=118, table=254).take(
+            address, Epoch(counter, EPOCH.boot)
+        )
         await route.take(address, Epoch(counter, EPOCH.boot))
         assert [placed.address for placed in await host.listed()] == there
 
@@ -151,7 +156,9 @@ async def test_inside_an_address_stays_on_the_host_when_its_epoch_rises(link, ho
 async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_reported(link, host, tmp_path):
     def command(text, **settings):
         words = ("sh", "-c", text, "program")
-        return Command(host, **{"interface": "", "command": words, "timeout_s": 5, "attempts": 1, **settings})
+        return CommandBackend(
+            host, **{"interface": "", "command": words, "timeout_s": 5, "attempts": 1, **settings}
+        )
 
     log = tmp_path / "log"
     await command(f'echo "$@" >> {log}').take(SERVICE, EPOCH)
@@ -175,14 +182,14 @@ async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_repo
 
 @inside
 async def test_inside_the_holder_finds_what_is_there_and_answers_for_each_step(link, host, monkeypatch):
-    await Lan(host, interface="").take(SERVICE, EPOCH)
+    await LanBackend(host, interface="").take(SERVICE, EPOCH)
     told, heard = trio.open_memory_channel(99)
 
     async def listed():
         return [placed.address for placed in await host.listed() if not placed.has_network]
 
     holder = AddressHolder(
-        Lan(host, interface=""),
+        LanBackend(host, interface=""),
         settings=AddressSettings(takes=(ip_network("192.0.2.0/24"), ip_network("198.51.100.0/24"))),
         listed=listed,
         fixed=lambda: frozenset({FIXED}),

@@ -18,6 +18,7 @@ import trio.testing
 
 from gossipsa.backends.ike_daemon import (
     ActivateClient,
+    CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
     ExpectRequest,
@@ -25,7 +26,6 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStarted,
     IkeDaemonStopped,
     ImportClient,
-    MeansChanged,
 )
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
@@ -66,7 +66,7 @@ class Follower:
                     self.states[client] = state
                 case ClientDeleted(client=client):
                     self.states.pop(client, None)
-                case MeansChanged():
+                case CapabilitiesChanged():
                     self.means_changes += 1
                 case _:
                     self.daemon_events.append(event)

@@ -17,7 +17,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.backends.addresses.host import HostAddresses
-from gossipsa.backends.addresses.route import Route
+from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.network import Node, Port, Switch, build
@@ -63,7 +63,7 @@ def main(image: str, result: str) -> None:
         return routes | dict(re.findall(r"BGP\.(next_hop|med): (\S+)", shown))
 
     async def move(counter: int | None) -> None:
-        means = Route(HostAddresses(), interface="", protocol=118, table=254)
+        means = RouteBackend(HostAddresses(), interface="", protocol=118, table=254)
         if counter is None:
             await means.leave(_ADDRESS)
         else:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
-from gossipsa.backends.addresses.command import Command
+from gossipsa.backends.addresses.command import CommandBackend
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
-from gossipsa.backends.addresses.lan import Lan
+from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.linked import LinkedLan
-from gossipsa.backends.addresses.route import Route
-from gossipsa.backends.addresses.settings import MeansSettings
+from gossipsa.backends.addresses.route import RouteBackend
+from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.identifiers import Epoch, IpAddress
 
 
-class AddressMeans(Protocol):
+class AddressBackend(Protocol):
     """A method of putting service addresses on this host and attracting their traffic."""
 
     announced_after_s: tuple[float, ...]
@@ -33,7 +33,9 @@ class AddressMeans(Protocol):
         """Return the candidates that the host already has. Raises GossipsaError."""
 
 
-def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, table: int) -> AddressMeans:
+def open_means(
+    settings: AddressBackendSettings, host: HostAddresses, *, protocol: int, table: int
+) -> AddressBackend:
     """Create the backend that the settings select.
 
     Args:
@@ -41,9 +43,9 @@ def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, t
     """
     match settings.by:
         case "route":
-            return Route(host, interface=settings.interface, protocol=protocol, table=table)
+            return RouteBackend(host, interface=settings.interface, protocol=protocol, table=table)
         case "command":
-            return Command(
+            return CommandBackend(
                 host,
                 interface=settings.interface,
                 command=settings.command,
@@ -53,4 +55,4 @@ def open_means(settings: MeansSettings, host: HostAddresses, *, protocol: int, t
         case _ if settings.linked:
             return LinkedLan(host, interface=settings.interface, links=settings.linked)
         case _:
-            return Lan(host, interface=settings.interface)
+            return LanBackend(host, interface=settings.interface)
