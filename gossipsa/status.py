@@ -149,7 +149,7 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By standby, why it cannot take the client over, as `REASON: details`. A replica knows only its own
     refusal.
 
-    `core/model/obstacles.py` has the reasons."""
+    `core/model/ineligible_reasons.py` has the reasons."""
     movable: bool | None = None
     """On the owner: whether the client is protected, that is, would fail over if this gateway died now. None
     on other gateways."""

@@ -8,7 +8,7 @@ import msgspec
 
 from gossipsa.cli.found_client import FoundClient
 from gossipsa.cli.times import duration, local_time, now_s
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import form_for, plural
 
 _TAKEOVERS = {
@@ -86,7 +86,9 @@ def prospects(client: FoundClient) -> Iterator[Remark]:
         yield Remark(f"Protected: if {client.owner} failed now, {client.taker} would take over.")
     elif not client.copies:
         yield Remark(f"{unprotected} (no other gateway has a copy of its state)", is_warning=True)
-    elif {Obstacle.of(copy.because) for copy in client.copies if not copy.usable} == {Obstacle.OTHER}:
+    elif {IneligibleReason.of(copy.because) for copy in client.copies if not copy.usable} == {
+        IneligibleReason.OTHER
+    }:
         yield Remark(f"{unprotected} (no replica is ready yet)", is_warning=True)
     else:
         yield Remark(f"{unprotected} (no replica can take it over)", is_warning=True)

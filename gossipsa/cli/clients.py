@@ -12,7 +12,7 @@ import msgspec
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.status import is_like
 from gossipsa.cli.text_table import print_table
-from gossipsa.core.model.obstacles import summarise
+from gossipsa.core.model.ineligible_reasons import summarise
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus
 

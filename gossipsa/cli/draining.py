@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.asking import add_config, ask, ask_summary
-from gossipsa.core.model.obstacles import summarise
+from gossipsa.core.model.ineligible_reasons import summarise
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus

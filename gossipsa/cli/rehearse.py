@@ -8,7 +8,7 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import print_table, warning
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import Rehearsal
 
@@ -84,4 +84,4 @@ def why_left(reason: str) -> str:
     """The explanation of a reason in `Rehearsal.left`."""
     if reason == _NO_COPY:
         return "no-copy: no live gateway has a usable copy of their state yet"
-    return f"{reason}: clients {Obstacle.of(reason).summary}"
+    return f"{reason}: clients {IneligibleReason.of(reason).summary}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.model import inputs
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
 from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.identifiers import ClientId
@@ -98,7 +98,7 @@ class InputRouter:
                     # The client answered but is not installed here. Remove what was installed, and release
                     # the client to a replica.
                     parts.adoption.lost(client, epoch, is_here=True)
-                if Obstacle.of(reason) is not Obstacle.OTHER:
+                if IneligibleReason.of(reason) is not IneligibleReason.OTHER:
                     parts.eligibility.failed(client, reason)
             case inputs.ClientsAdopted():
                 parts.adoption.adopted(event, now_ns=now_ns)

@@ -13,7 +13,7 @@ from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord, Version
 from gossipsa.core.outages import Takeovers, find_unserved
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -45,11 +45,11 @@ _REHEARSED_ON_DEMAND_MAX = 256
 _FOUND_BY_OWNER = tuple(
     obstacle.value
     for obstacle in (
-        Obstacle.LIBIPSEC,
-        Obstacle.NO_HA_PLUGIN,
-        Obstacle.UNKNOWN_ADDRESS,
-        Obstacle.BEHIND_NAT,
-        Obstacle.NOT_CHECKED,
+        IneligibleReason.LIBIPSEC,
+        IneligibleReason.NO_HA_PLUGIN,
+        IneligibleReason.UNKNOWN_ADDRESS,
+        IneligibleReason.BEHIND_NAT,
+        IneligibleReason.NOT_CHECKED,
     )
 )
 
@@ -170,7 +170,7 @@ class Inspection:
             gateway=gateway,
             clients=clients,
             carried={},
-            left={Obstacle.OTHER.value: clients} if clients else {},
+            left={IneligibleReason.OTHER.value: clients} if clients else {},
             by=self.name,
             obstacle=f"gossipsa is stopped on {gateway}, which has left the mesh. Start gossipsa there",
         )

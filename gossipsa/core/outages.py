@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from gossipsa.core.failover.states import State
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.ikev2.identity_text import identity_text
@@ -169,5 +169,5 @@ def find_unserved(
 
 def _why(obstacle: str, *, is_held: bool) -> str:
     if is_held:
-        return Obstacle.of(obstacle) if obstacle else SILENT
+        return IneligibleReason.of(obstacle) if obstacle else SILENT
     return MOVING

@@ -18,8 +18,8 @@ from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.dead_gateways import LeftGateways
-from gossipsa.core.failover.eligibility_reports import Movability
-from gossipsa.core.failover.fitness import Fitness
+from gossipsa.core.failover.eligibility import Eligibility
+from gossipsa.core.failover.eligibility_reports import EligibilityReports
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.kept_addresses import KeptAddresses
@@ -31,7 +31,7 @@ from gossipsa.core.failover.own_clients import OwnClients
 from gossipsa.core.failover.part import Shared
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.planned_moves import PlannedMoves
-from gossipsa.core.failover.protection import Protection
+from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.returns import Returns
@@ -128,7 +128,7 @@ class Parts:
         self.pinholes = NatPinholes(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )
-        self.protection = Protection(
+        self.protection = OwnerChecks(
             addresses=told_addresses,
             doors=self.pinholes,
             first_standby=self.service_addresses.places.first_standby,
@@ -202,8 +202,8 @@ class Parts:
             calls_back=self.reclaim,
         )
 
-        self.eligibility = Fitness(shared)
-        self.eligibility_reports = Movability(shared)
+        self.eligibility = Eligibility(shared)
+        self.eligibility_reports = EligibilityReports(shared)
 
         self.unused_routes = UnusedRoutes(outbox)
         self.recovery_source = Returns(shared)

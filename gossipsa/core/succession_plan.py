@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 
-from gossipsa.core.failover.protection import Protection
+from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
@@ -18,7 +18,7 @@ from gossipsa.status import CopyStatus, Rehearsal
 NO_COPY = "no-copy"
 """Beside the words of `obstacles.py`: nobody has a copy that could be used, or not yet."""
 _NO_COPY = f"{NO_COPY}: no live standby has the client's latest state"
-_NOT_CHECKED = Obstacle.NOT_CHECKED.because(
+_NOT_CHECKED = IneligibleReason.NOT_CHECKED.because(
     "the standby has not checked whether it could take the client over; its charon may be down or starting"
 )
 
@@ -33,7 +33,7 @@ class SuccessionPlan:
         mesh: MeshView,
         replicator: Replicator,
         store: RecordStore,
-        protection: Protection | None = None,
+        protection: OwnerChecks | None = None,
         is_checked: Callable[[ClientId], bool] = lambda _: True,
     ) -> None:
         self._protection = protection
@@ -91,7 +91,7 @@ class SuccessionPlan:
             owned = self._replicator.get(client)
             if owned is not None:
                 if reason := self.why_unprotected(owned):
-                    left[NO_COPY if reason is _NO_COPY else Obstacle.of(reason)] += 1
+                    left[NO_COPY if reason is _NO_COPY else IneligibleReason.of(reason)] += 1
                 else:
                     carried[self.taker(owned) or ""] += 1
             yield None
@@ -109,12 +109,12 @@ class SuccessionPlan:
                 if not reason and self._protection is not None:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
                 if taker is None:
-                    left[Obstacle.of(reason) if reason else NO_COPY] += 1
+                    left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:
                     carried[taker] += 1
                 else:
                     # If we refuse it, another replica may not. Only the owner has their verdicts.
-                    left[Obstacle.NOT_CHECKED if kept.obstacle else Obstacle.of(reason)] += 1
+                    left[IneligibleReason.NOT_CHECKED if kept.obstacle else IneligibleReason.of(reason)] += 1
             yield None
         yield _rehearsal(gateway, carried, left, by=self._own)
 

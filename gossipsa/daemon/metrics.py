@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.event_levels import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import State, assess
@@ -99,7 +99,7 @@ def metric_families(
             "immovable_clients",
             "This gateway's unprotected clients by reason, except those that only lack a copy.",
             "reason",
-            {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in Obstacle},
+            {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in IneligibleReason},
         ),
         _family(
             "rehearsal_carried_clients",

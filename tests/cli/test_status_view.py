@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.cli.status_view import render_status
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.cli.test_cli import STATUS
 
 NASTY = "sales [bold red]\x1b[2J\u202e"
@@ -16,14 +16,14 @@ def shown(status, *, all_clients):
 
 
 def immovable_status():
-    reason = Obstacle.NO_CONNECTION.because(f"charon has no connection named {NASTY}")
+    reason = IneligibleReason.NO_CONNECTION.because(f"charon has no connection named {NASTY}")
     stuck = msgspec.structs.replace(
         STATUS.clients[0], connection=NASTY, movable=False, refusals={"b": reason, "c": "other: x"}
     )
     return msgspec.structs.replace(
         STATUS,
         clients=(stuck, *STATUS.clients[1:]),
-        immovable={Obstacle.NO_CONNECTION: 2, Obstacle.TRANSPORT_MODE: 10},
+        immovable={IneligibleReason.NO_CONNECTION: 2, IneligibleReason.TRANSPORT_MODE: 10},
     )
 
 

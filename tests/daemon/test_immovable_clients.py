@@ -10,7 +10,7 @@ import pytest
 import trio
 from examples.demo.client_states import invent_client
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
@@ -24,8 +24,8 @@ EVERYTHING = TrafficSelector(
     end=IPv4Address("255.255.255.255"),
 )
 CHANGES = {
-    Obstacle.TRANSPORT_MODE: {"mode": IpsecMode.TRANSPORT},
-    Obstacle.SELECTORS: {"local_selectors": (EVERYTHING,), "remote_selectors": (EVERYTHING,)},
+    IneligibleReason.TRANSPORT_MODE: {"mode": IpsecMode.TRANSPORT},
+    IneligibleReason.SELECTORS: {"local_selectors": (EVERYTHING,), "remote_selectors": (EVERYTHING,)},
 }
 
 
@@ -62,7 +62,7 @@ def test_what_is_said_of_clients_that_nobody_can_take_is_what_happens(mesh_direc
                 assert set(reasons) == (
                     set() if expected is None else {host.files.name for host in mesh.hosts[1:]}
                 )
-                assert all(Obstacle.of(reason) is expected for reason in reasons.values())
+                assert all(IneligibleReason.of(reason) is expected for reason in reasons.values())
             metrics = (await owner.ask({"op": "metrics"}))["text"]
             assert 'gossipsa_immovable_clients{reason="transport-mode"} 1\n' in metrics
 

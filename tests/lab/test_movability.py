@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.lab.conftest import Findings, RunScenario
 
 pytestmark = pytest.mark.lab
@@ -31,17 +31,17 @@ def test_clients_that_one_gateway_lacks_go_to_the_other(findings: Findings) -> N
 
 def test_reasons_name_gateways_and_what_is_missing(findings: Findings) -> None:
     words = {
-        name: {gateway: Obstacle.of(reason) for gateway, reason in client["refusals"].items()}
+        name: {gateway: IneligibleReason.of(reason) for gateway, reason in client["refusals"].items()}
         for name, client in findings["before"].items()
     }
     assert words == {
         "plain": {},
         "everywhere": {},
-        "child-b": {"b": Obstacle.NO_CHILD},
-        "absent-b": {"b": Obstacle.NO_CONNECTION},
-        "wide": dict.fromkeys("bc", Obstacle.TOO_LONG),
-        "host": dict.fromkeys("bc", Obstacle.TRANSPORT_MODE),
-        "renamed": dict.fromkeys("bc", Obstacle.NO_CONNECTION),
+        "child-b": {"b": IneligibleReason.NO_CHILD},
+        "absent-b": {"b": IneligibleReason.NO_CONNECTION},
+        "wide": dict.fromkeys("bc", IneligibleReason.TOO_LONG),
+        "host": dict.fromkeys("bc", IneligibleReason.TRANSPORT_MODE),
+        "renamed": dict.fromkeys("bc", IneligibleReason.NO_CONNECTION),
     }
     assert "renamed" in findings["before"]["renamed"]["refusals"]["b"]
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.manual.hosts import Hosts
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -71,4 +71,4 @@ def test_every_reason_for_an_unprotected_client_has_a_remedy() -> None:
     section = page.partition("\n## Unprotected clients\n")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| (`[^|]+) \| [^|]+ \| [^|]+ \|$", section, re.MULTILINE)
     explained = {word for row in rows for word in re.findall(r"`([a-z-]+)`", row)}
-    assert explained == {"no-copy", *(obstacle.value for obstacle in Obstacle)}
+    assert explained == {"no-copy", *(obstacle.value for obstacle in IneligibleReason)}

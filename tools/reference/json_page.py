@@ -14,7 +14,7 @@ import msgspec
 from gossipsa import examination, status
 from gossipsa.cli.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.admin import REQUEST_BYTES_MAX, Request
 from gossipsa.daemon.admin_operations import OPERATIONS, Operation
 from gossipsa.daemon.event_log import EventLine
@@ -172,7 +172,7 @@ def _values() -> Iterator[str]:
         "`immovable` and `left`, and the values of the metric label `reason`. "
         "[Troubleshooting](../troubleshooting.md#unprotected-clients) has the remedies."
     )
-    rows = [(f"`{each.value}`", prose(f"Clients {each.summary}.")) for each in Obstacle]
+    rows = [(f"`{each.value}`", prose(f"Clients {each.summary}.")) for each in IneligibleReason]
     rows.append(("`no-copy`", "Clients of which no live standby has a usable copy. Only in a rehearsal."))
     yield table(("Reason", "Applies to"), rows)
     yield "### Checks"

@@ -8,7 +8,7 @@ from functools import lru_cache
 from gossipsa.backends.kernel.backend import ClientRoute, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, host_prefix
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, SaCounters, ends_of
@@ -177,7 +177,7 @@ def _blockable(pairs: tuple[Pair, ...]) -> tuple[Pair, ...]:
     for remote, local in pairs:
         if local is not None and remote.length == local.length == 0:
             raise UnblockableError(
-                Obstacle.SELECTORS.because(
+                IneligibleReason.SELECTORS.because(
                     "both traffic selectors cover all addresses, so the client's traffic cannot be blocked "
                     "separately during a takeover; narrow local_ts or remote_ts"
                 )

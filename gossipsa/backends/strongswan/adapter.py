@@ -34,7 +34,7 @@ from gossipsa.backends.strongswan.importer import Importer
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
@@ -138,7 +138,7 @@ class Charon:
             None
             if client.state.ike_sa.connection in loaded
             else CharonRefusedError(
-                Obstacle.NO_CONNECTION.because(
+                IneligibleReason.NO_CONNECTION.because(
                     f"charon has no connection named {client.state.ike_sa.connection!r}"
                 )
             )
@@ -153,7 +153,7 @@ class Charon:
         try:
             session = self._follower.session
             if refusal := self._follower.peer.refusal():
-                raise CharonRefusedError(Obstacle.OTHER.because(refusal))
+                raise CharonRefusedError(IneligibleReason.OTHER.because(refusal))
             connections = session.connections
             if connections is None:
                 connections = await self._follower.look_at_configuration(session)

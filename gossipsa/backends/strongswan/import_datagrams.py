@@ -9,7 +9,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.ha_attributes import WireFormat
 from gossipsa.backends.strongswan.ha_codec import HaMessage, encode_in_each
 from gossipsa.backends.strongswan.import_plan import delete_messages, import_stages
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa
@@ -48,12 +48,12 @@ def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes
         try:
             datagrams = tuple(encode_in_each(messages, formats))
         except CallerError as error:
-            reason = Obstacle.OTHER.because(f"the client cannot be encoded as HA messages: {error}")
+            reason = IneligibleReason.OTHER.because(f"the client cannot be encoded as HA messages: {error}")
             raise CharonRefusedError(reason) from None
         longest = max(map(len, datagrams))
         if longest > bytes_max:
             raise CharonRefusedError(
-                Obstacle.TOO_LONG.because(
+                IneligibleReason.TOO_LONG.because(
                     f"the client needs an HA message of {longest} bytes, but charon accepts only "
                     f"{bytes_max}; raise both charon.plugins.ha.buflen and ike.ha_message_bytes_max"
                 )

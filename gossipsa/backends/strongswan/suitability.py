@@ -13,7 +13,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.ha_attributes import CONDITION_PPK, Attribute, WireFormat
 from gossipsa.backends.strongswan.import_datagrams import import_datagrams, is_surely_short
 from gossipsa.backends.strongswan.sa_listing import AddressRange, Connections, ListedChild
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.ikev2.prf import prf_key_bytes
 from gossipsa.ikev2.registry import PrfTransform
 from gossipsa.ipsec.cipher_suite import UnsupportedTransformError, cipher_suite
@@ -40,12 +40,12 @@ class CharonMeans:
 def plugin_obstacle(plugins: Collection[str]) -> str:
     """Return why a charon with these plugins cannot take part in failover; "" if it can, or if unknown."""
     if "kernel-libipsec" in plugins:
-        return Obstacle.LIBIPSEC.because(
+        return IneligibleReason.LIBIPSEC.because(
             "charon processes ESP in user space, and gossipsa needs the SAs in the kernel; "
             "set charon.plugins.kernel-libipsec.load = no and restart charon"
         )
     if plugins and "ha" not in plugins:
-        return Obstacle.NO_HA_PLUGIN.because(
+        return IneligibleReason.NO_HA_PLUGIN.because(
             "charon runs without its ha plugin, through which gossipsa exports and imports SAs; "
             "install it (Debian: libcharon-extra-plugins), run `gossipsa init` and restart charon"
         )
@@ -56,7 +56,7 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
     """Check that a charon could serve a client. `state` must have this gateway's address in `local`.
 
     Raises:
-        CharonRefusedError: it could not. The text names the `Obstacle` and the remedy.
+        CharonRefusedError: it could not. The text names the `IneligibleReason` and the remedy.
     """
     if reason := plugin_obstacle(means.plugins):
         raise CharonRefusedError(reason)
@@ -65,10 +65,12 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
     for child in state.children:
         _check_child(child, state.ike_sa, means.connections)
     if state.uncarried:
-        _refuse(Obstacle.OTHER, f"charon's ha plugin cannot import this client: {state.uncarried[0].what}")
+        _refuse(
+            IneligibleReason.OTHER, f"charon's ha plugin cannot import this client: {state.uncarried[0].what}"
+        )
     if not _has_key_exchanges(state, means.formats):
         _refuse(
-            Obstacle.OLDER_RELEASE,
+            IneligibleReason.OLDER_RELEASE,
             "the client uses additional key exchanges (RFC 9370); upgrade the standby to strongSwan 6.0.1 "
             "or later",
         )
@@ -88,16 +90,19 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
     connection = means.connections.get(sa.connection)
     if connection is None:
         _refuse(
-            Obstacle.NO_CONNECTION,
+            IneligibleReason.NO_CONNECTION,
             f"charon has no connection named {sa.connection!r}; load it on the standby under the same name "
             "as on the owner",
         )
     elif connection.ike_version == "IKEv1" or sa.ike_version != 2:
-        _refuse(Obstacle.OTHER, f"connection {sa.connection!r} uses IKEv1; only IKEv2 clients can fail over")
+        _refuse(
+            IneligibleReason.OTHER,
+            f"connection {sa.connection!r} uses IKEv1; only IKEv2 clients can fail over",
+        )
     # Release 2b13500 does not send `is_sk_d_known`, so check the PPK condition too.
     if not sa.is_sk_d_known or (sa.conditions & CONDITION_PPK and sa.old_sk_d is None):
         _refuse(
-            Obstacle.PPK,
+            IneligibleReason.PPK,
             "the IKE_SA uses a post-quantum preshared key (PPK), and charon does not export the derived "
             "keys; the client is protected once its IKE_SA and CHILD_SAs have been rekeyed",
         )
@@ -108,14 +113,14 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
         prf_key_bytes(sa.prf)
     except UnsupportedTransformError as error:
         _refuse(
-            Obstacle.OTHER,
+            IneligibleReason.OTHER,
             f"gossipsa does not support the algorithms of the IKE_SA: {error}; use AES or "
             "ChaCha20-Poly1305, with HMAC-SHA1 or HMAC-SHA2, in the IKE proposals",
         )
     lacking = _algorithms(sa) - means.algorithms
     if means.algorithms and lacking:
         _refuse(
-            Obstacle.OTHER,
+            IneligibleReason.OTHER,
             f"charon has no plugin for {', '.join(sorted(lacking))}, which the IKE_SA uses; load the same "
             "plugins on all gateways",
         )
@@ -134,19 +139,22 @@ def _check_child(child: ChildSa, sa: IkeSa, connections: Connections) -> None:
     where = f"child {child.name!r} of connection {sa.connection!r}"
     if configured is None:
         _refuse(
-            Obstacle.NO_CHILD,
+            IneligibleReason.NO_CHILD,
             f"connection {sa.connection!r} has no child named {child.name!r}; load it on the standby under "
             "the same name as on the owner",
         )
     if configured.has_label:
-        _refuse(Obstacle.OTHER, f"{where} has a security label, which charon's ha plugin cannot import")
+        _refuse(
+            IneligibleReason.OTHER, f"{where} has a security label, which charon's ha plugin cannot import"
+        )
     if child.ipcomp:
         _refuse(
-            Obstacle.OTHER, f"the CHILD_SA uses IPComp, which cannot fail over; set ipcomp = no in {where}"
+            IneligibleReason.OTHER,
+            f"the CHILD_SA uses IPComp, which cannot fail over; set ipcomp = no in {where}",
         )
     if child.mode is not IpsecMode.TUNNEL and not configured.mode.startswith(child.mode.name):
         _refuse(
-            Obstacle.OTHER,
+            IneligibleReason.OTHER,
             f"the CHILD_SA is in {child.mode.name.lower()} mode, but {where} is in "
             f"{configured.mode.lower()} mode on the standby; use the same mode on both gateways",
         )
@@ -159,26 +167,26 @@ def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: 
     if child.mode is IpsecMode.TRANSPORT:
         if not _overlap(child.local_selectors, [own]):
             _refuse(
-                Obstacle.TRANSPORT_MODE,
+                IneligibleReason.TRANSPORT_MODE,
                 "the CHILD_SA is in transport mode, so its policies contain the owner's address; use "
                 f"tunnel mode in {where}, or connect the client to a service address",
             )
     elif configured.local and all(each is None for each in configured.local):
         if not _overlap(child.local_selectors, [own]):
             _refuse(
-                Obstacle.OTHER,
+                IneligibleReason.OTHER,
                 "the CHILD_SA's local traffic selector is the owner's address, because local_ts is not set "
                 f"in {where}; set local_ts, or connect the client to a service address",
             )
     elif not _overlap(child.local_selectors, configured.local):
         _refuse(
-            Obstacle.OTHER,
+            IneligibleReason.OTHER,
             f"local_ts of {where} matches none of the networks that the client uses; use the same local_ts "
             "on all gateways",
         )
     if not _overlap(child.remote_selectors, configured.remote):
         _refuse(
-            Obstacle.OTHER,
+            IneligibleReason.OTHER,
             f"remote_ts of {where} matches none of the client's networks; use the same remote_ts on all "
             "gateways",
         )
@@ -198,5 +206,5 @@ def _overlap(selectors: Sequence[TrafficSelector], ranges: Sequence[AddressRange
     )
 
 
-def _refuse(obstacle: Obstacle, particulars: str) -> NoReturn:
+def _refuse(obstacle: IneligibleReason, particulars: str) -> NoReturn:
     raise CharonRefusedError(obstacle.because(particulars))

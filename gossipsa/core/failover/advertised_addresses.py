@@ -17,7 +17,7 @@ from typing import Protocol
 
 from gossipsa.core.failover.redirect import PathProber
 from gossipsa.core.model.ike_addresses import replace_by_family
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -132,7 +132,7 @@ class AdvertisedAddresses:
             return ""
         if self.is_unmoved(record, local):
             return ""
-        return Obstacle.NOT_ENCAPSULATED.because(
+        return IneligibleReason.NOT_ENCAPSULATED.because(
             f"this gateway is behind a NAT (local address {local}), and the client does not send ESP in UDP; "
             "set encap = yes (ipsec.conf: forceencaps=yes) in the connection on the client's gateway"
         )

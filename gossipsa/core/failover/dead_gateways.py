@@ -21,7 +21,7 @@ from enum import Enum
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.turns import Turns, Unbegun
 from gossipsa.core.model.effects import ProbeIke
-from gossipsa.core.model.obstacles import Obstacle, summarise
+from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.timers import Timers, earliest
@@ -198,7 +198,7 @@ class DeadGateways(Part):
             dead.unbegun.add(self._store.clients_of(name))
             if dead.unbegun:
                 self._outbox.report("takeover-begun", gateway=name, count=len(dead.unbegun))
-            self._tell_of_unfit(name, Counter(map(Obstacle.of, self._store.obstacles_of(name))))
+            self._tell_of_unfit(name, Counter(map(IneligibleReason.of, self._store.obstacles_of(name))))
 
     def _tell_of_unfit(self, name: GatewayName, counts: Counter[str]) -> None:
         """Those that cannot be taken over here are held: another gateway may, or the owner comes back."""

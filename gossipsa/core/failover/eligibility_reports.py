@@ -7,7 +7,7 @@ other: what belongs together is one event.
 from __future__ import annotations
 
 from gossipsa.core.failover.part import Part, Shared
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId
 
 _CALM_NS = 1_000_000_000
@@ -16,7 +16,7 @@ _GATHER_NS = 10_000_000_000
 """They wait no longer than that."""
 
 
-class Movability(Part):
+class EligibilityReports(Part):
     """Watches the replicator's `immovable`."""
 
     def __init__(self, shared: Shared) -> None:
@@ -59,7 +59,7 @@ class Movability(Part):
             client = movable[0] if len(movable) == 1 else None
             self._outbox.report("clients-movable", client=client, count=len(movable))
 
-    def _example(self, obstacle: Obstacle, clients: list[ClientId]) -> str:
+    def _example(self, obstacle: IneligibleReason, clients: list[ClientId]) -> str:
         """What the gateways say of the first of them."""
         owned = self._replicator.get(clients[0])
         assert owned is not None

@@ -10,20 +10,20 @@ from collections.abc import Callable
 
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.pinholes import NatPinholes
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import Verdict
+from gossipsa.core.model.replication_messages import EligibilityVerdict
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import GatewayName, Holder, IpAddress
 from gossipsa.ikev2.nat_detection import NatCondition
 
-_BEHIND_NAT = Obstacle.BEHIND_NAT.because(
+_BEHIND_NAT = IneligibleReason.BEHIND_NAT.because(
     "the client's NAT will probably drop a redirect from another gateway; connect the client to a service "
     "address, or run the client agent (docs/planning.md)"
 )
 
 
-class Protection:
+class OwnerChecks:
     """Judges clients by what only this gateway knows.
 
     Args:
@@ -58,21 +58,21 @@ class Protection:
             return self.ike_daemon_obstacle
         address = owned.record.state.ike_sa.local.address
         if self._addresses.is_unknown(address):
-            return Obstacle.UNKNOWN_ADDRESS.because(
+            return IneligibleReason.UNKNOWN_ADDRESS.because(
                 f"the client is connected to {address}, which gossipsa neither probes nor moves; make it a "
                 "service address if it floats (keepalived), or else add it to `[ike] addresses`"
             )
         standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
         able = [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
         if standby is not None and able and standby not in able:
-            return Obstacle.BEHIND_NAT.because(
+            return IneligibleReason.BEHIND_NAT.because(
                 f"only {standby}, which would get {address}, can reach the client through its NAT, but "
                 f"{standby} has no usable copy; `gossipsa explain` shows why"
             )
         return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
 
     @staticmethod
-    def hear_verdict(owned: OwnedRecord | None, sender: Holder, verdict: Verdict) -> None:
+    def hear_verdict(owned: OwnedRecord | None, sender: Holder, verdict: EligibilityVerdict) -> None:
         """Note whether a replica has checked its copy of an own client."""
         if owned is not None and owned.record.epoch == verdict.epoch and sender in owned.copies:
             owned.copies[sender].is_unchecked = verdict.is_unchecked

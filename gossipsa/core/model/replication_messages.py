@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar, TypeVar
 
 from msgspec import Meta
 
-from gossipsa.core.model.obstacles import REASON_CHARACTERS_MAX
+from gossipsa.core.model.ineligible_reasons import REASON_CHARACTERS_MAX
 from gossipsa.core.model.record import REPLICAS_MAX, ClientRecord, Sequence
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.identifiers import U32, U64, Epoch, Holder, SentClient
@@ -135,7 +135,7 @@ class AcknowledgeCounters(Value, frozen=True, tag=16):
     number: U64
 
 
-class Verdict(Value, frozen=True):
+class EligibilityVerdict(Value, frozen=True):
     """Whether a replica could take a client over."""
 
     client: SentClient
@@ -157,7 +157,7 @@ class TellVerdicts(Value, frozen=True, tag=60):
 
     number: U64
     """Identifies this message in `AcknowledgeVerdicts`."""
-    verdicts: Annotated[tuple[Verdict, ...], ListLength]
+    verdicts: Annotated[tuple[EligibilityVerdict, ...], ListLength]
     has_new_means: bool = False
     """True if the replica's capabilities changed, so that the owner may send refused and dropped copies
     again."""

@@ -7,7 +7,7 @@ from types import MappingProxyType
 
 import msgspec
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import Amendment, LaneGrant
 from gossipsa.identifiers import GatewayName, Holder
@@ -73,13 +73,13 @@ class OwnedRecord(msgspec.Struct, gc=False):
             return len(self.takers())
         return [copy.acknowledged for copy in self.copies.values()].count(self.record.sequence)
 
-    def obstacle(self) -> Obstacle | None:
+    def obstacle(self) -> IneligibleReason | None:
         """Why the client cannot be moved: what the first of its replicas says, if all of them refuse it. None
         if it can be moved, or if that is yet to be found out."""
         if not self.refusals or not self.copies or not all(holder in self.refusals for holder in self.copies):
             return None
         first = next(holder for holder in self.record.replicas if holder in self.copies)
-        return Obstacle.of(self.refusals[first])
+        return IneligibleReason.of(self.refusals[first])
 
     def amendment(self) -> Amendment:
         """All that is new to a replica that has it in version `since` or a later one."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import TellVerdicts
 from gossipsa.core.model.shards import NOWHERE, ShardMap
@@ -17,7 +17,7 @@ from gossipsa.identifiers import ClientId, GatewayName, Holder
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.wire.levels import LEVEL, fits
 
-_TOO_OLD = Obstacle.OLDER_RELEASE.because(
+_TOO_OLD = IneligibleReason.OLDER_RELEASE.because(
     "the standby's gossipsa version cannot serve this client; upgrade the standby"
 )
 
@@ -117,7 +117,7 @@ class Refusals:
         refusals = owned.refusals
         able = [holder for holder in replicas if holder not in refusals]
         lacking = self._copies - len(able)
-        if lacking > 0 and not any(Obstacle.of(reason).is_inherent for reason in refusals.values()):
+        if lacking > 0 and not any(IneligibleReason.of(reason).is_inherent for reason in refusals.values()):
             able += [holder for holder in self._reserves[shard] if holder not in refusals][:lacking]
         return (*able, *(holder for holder in replicas if holder in refusals))
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from gossipsa.core.failover.states import IN_TAKEOVER, State
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.outages import MOVING, SILENT
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.gateway_reasons import peers, reachable_peers
@@ -50,7 +50,7 @@ def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
         return reason(condition, Check.CLIENTS, status.name, cause, remedy)
 
     if obstacles := _obstacles(status):
-        parts = [f"{count} {Obstacle.of(word).summary}" for word, count in obstacles.most_common()]
+        parts = [f"{count} {IneligibleReason.of(word).summary}" for word, count in obstacles.most_common()]
         cause = f"{plural(obstacles.total(), 'client is', 'clients are')} unprotected: {'; '.join(parts)}"
         yield about(Condition.CLIENTS_UNPROTECTED, cause, _LIST_THEM)
     standbys = reachable_peers(status)
@@ -134,7 +134,7 @@ def unserved_reasons(status: GatewayStatus, reports: Iterable[Unserved]) -> Iter
             elif why == SILENT:
                 cause, remedy = f"{clients} did not answer the standby that tried to take over", _NO_ANSWER
             else:
-                cause = f"no standby could take over {clients} {Obstacle.of(why).summary}"
+                cause = f"no standby could take over {clients} {IneligibleReason.of(why).summary}"
                 remedy = (
                     "these clients have to reconnect; docs/troubleshooting.md explains how to protect them"
                 )
@@ -146,10 +146,12 @@ def unserved_reasons(status: GatewayStatus, reports: Iterable[Unserved]) -> Iter
 def _obstacles(status: GatewayStatus) -> Counter[str]:
     counts = Counter(dict(sorted(status.immovable.items())))
     # `immovable` is a few seconds old, and an older release does not count these clients in it.
-    if Obstacle.BEHIND_NAT not in counts:
-        counts[Obstacle.BEHIND_NAT.value] = sum(
+    if IneligibleReason.BEHIND_NAT not in counts:
+        counts[IneligibleReason.BEHIND_NAT.value] = sum(
             client.nat == "closed" and client.movable is not False for client in status.clients
-        ) + sum(client.unprotected_because.startswith(Obstacle.BEHIND_NAT) for client in status.clients)
+        ) + sum(
+            client.unprotected_because.startswith(IneligibleReason.BEHIND_NAT) for client in status.clients
+        )
     return +counts
 
 

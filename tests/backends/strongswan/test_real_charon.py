@@ -35,7 +35,7 @@ from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnectio
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans
 from gossipsa.backends.strongswan.vici_codec import ViciMessage
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import ClientNotHeldError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
@@ -573,7 +573,7 @@ async def test_what_could_be_taken_over_follows_the_configuration(
         await gateway.request("unload-conn", {"name": "rw"})
         await follower.until(lambda: follower.means_changes > before)
         (answer,) = await follower.charon.check_clients(kept)
-        assert Obstacle.of(str(answer)) is Obstacle.NO_CONNECTION
+        assert IneligibleReason.of(str(answer)) is IneligibleReason.NO_CONNECTION
 
         await gateway.kill()
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
@@ -615,16 +615,16 @@ async def test_a_client_with_a_ppk_can_be_moved_once_everything_was_rekeyed(
         await connect(client, 0, {"ppk_id": "ppk-1", "ppk_required": "yes"})
         name, state = await follower.only_client()
 
-        async def obstacle() -> Obstacle | None:
+        async def obstacle() -> IneligibleReason | None:
             kept = [ImportClient(client=name, state=follower.state)]
             (answer,) = await follower.charon.check_clients(kept)
-            return None if answer is None else Obstacle.of(str(answer))
+            return None if answer is None else IneligibleReason.of(str(answer))
 
-        assert await obstacle() is Obstacle.PPK
+        assert await obstacle() is IneligibleReason.PPK
         await client.request("rekey", {"ike": "c0"})
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
         # Its CHILD_SA has its keys from the first IKE_SA.
-        assert await obstacle() is Obstacle.PPK
+        assert await obstacle() is IneligibleReason.PPK
         await client.request("rekey", {"child": "c0"})
         await follower.until(lambda: len(follower.state.ike_sas) == 1)
         assert await obstacle() is None

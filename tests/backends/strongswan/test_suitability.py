@@ -14,7 +14,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.import_datagrams import import_datagrams, is_surely_short
 from gossipsa.backends.strongswan.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
@@ -109,7 +109,7 @@ def test_transport_mode_goes_only_where_its_address_goes(state: ClientState) -> 
     elsewhere = child(mode=IpsecMode.TRANSPORT, local_selectors=(selector(other, other),))(state)
     with pytest.raises(CharonRefusedError) as raised:
         check_client(elsewhere, transport)
-    assert Obstacle.of(str(raised.value)) is Obstacle.TRANSPORT_MODE
+    assert IneligibleReason.of(str(raised.value)) is IneligibleReason.TRANSPORT_MODE
 
 
 def test_a_rekeyed_ike_sa_with_a_ppk_is_carried(state: ClientState) -> None:
@@ -147,14 +147,19 @@ def test_the_reason_of_a_long_message_is_counted_as_such(state: ClientState) -> 
     wide = child(local_selectors=(selector("192.168.7.0", "192.168.7.255"),) * 130)(state)
     with pytest.raises(CharonRefusedError) as raised:
         check_client(wide, means())
-    assert Obstacle.of(str(raised.value)) is Obstacle.TOO_LONG
+    assert IneligibleReason.of(str(raised.value)) is IneligibleReason.TOO_LONG
 
 
 @pytest.mark.parametrize(
     ("plugins", "word"),
-    [({"vici"}, Obstacle.NO_HA_PLUGIN), ({"vici", "ha", "kernel-libipsec"}, Obstacle.LIBIPSEC)],
+    [
+        ({"vici"}, IneligibleReason.NO_HA_PLUGIN),
+        ({"vici", "ha", "kernel-libipsec"}, IneligibleReason.LIBIPSEC),
+    ],
 )
-def test_plugins_that_rule_out_every_takeover(state: ClientState, plugins: set[str], word: Obstacle) -> None:
+def test_plugins_that_rule_out_every_takeover(
+    state: ClientState, plugins: set[str], word: IneligibleReason
+) -> None:
     check_client(state, dataclasses.replace(means(), plugins=frozenset({"vici", "ha"})))
     with pytest.raises(CharonRefusedError, match=f"^{word}: "):
         check_client(state, dataclasses.replace(means(), plugins=frozenset(plugins)))

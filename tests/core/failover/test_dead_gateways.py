@@ -10,7 +10,7 @@ import pytest
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.turns import Turns
 from gossipsa.core.model.effects import ProbeIke, Report
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
@@ -76,7 +76,7 @@ def test_an_answer_from_an_address_that_another_gateway_may_have_is_no_sign_of_l
 def test_clients_that_cannot_be_taken_over_here_are_told_of_together() -> None:
     taker = Taker()
     for client in taker.store.clients():
-        taker.store.note_obstacle(client, Obstacle.NO_CHILD.because("net"))
+        taker.store.note_obstacle(client, IneligibleReason.NO_CHILD.because("net"))
     taker.begun(answers=False)
     (report,) = (
         effect

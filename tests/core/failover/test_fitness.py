@@ -8,11 +8,11 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.fitness import Fitness
+from gossipsa.core.failover.eligibility import Eligibility
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked
-from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
@@ -51,7 +51,7 @@ class Replica:
         self.outbox, self.store = shared.outbox, shared.store
         self.random = Random(5)
         self.now_ns = SECOND
-        self.fitness = Fitness(shared)
+        self.fitness = Eligibility(shared)
 
     def keep(self, number=1, state=None, *, sequence=1, epoch=1):
         state = state or make_client_state(self.random)
@@ -90,7 +90,7 @@ class Replica:
         return self.run()[1]
 
 
-MISSING = Obstacle.NO_CONNECTION.because("charon has no connection named 'net'")
+MISSING = IneligibleReason.NO_CONNECTION.because("charon has no connection named 'net'")
 
 
 def test_the_driver_is_asked_as_if_the_client_were_ours_and_a_refusal_is_told():
@@ -169,8 +169,8 @@ def test_the_driver_is_asked_for_some_at_a_time_and_whom_it_leaves_out_is_not_ju
 @pytest.mark.parametrize(
     ("change", "word"),
     [
-        ("mode", Obstacle.TRANSPORT_MODE),
-        ("family", Obstacle.NO_ADDRESS),
+        ("mode", IneligibleReason.TRANSPORT_MODE),
+        ("family", IneligibleReason.NO_ADDRESS),
     ],
 )
 def test_what_the_core_knows_itself_is_not_asked(change, word):
@@ -187,7 +187,7 @@ def test_what_the_core_knows_itself_is_not_asked(change, word):
     replica.keep(state=state)
     asked, told = replica.run()
     assert asked == {}
-    assert Obstacle.of(told[1]) is word
+    assert IneligibleReason.of(told[1]) is word
 
 
 def test_addresses_are_those_that_the_mesh_is_told_now():
@@ -217,7 +217,7 @@ def test_what_was_tried_in_vain_is_told_unless_it_will_pass():
     replica.keep()
     (client,) = asked = replica.run()[0]
     replica.answer(asked)
-    replica.fitness.failed(client, Obstacle.IN_USE.because("another connection has 10.99.0.1"))
+    replica.fitness.failed(client, IneligibleReason.IN_USE.because("another connection has 10.99.0.1"))
     assert replica.run()[1] == {}
     replica.fitness.failed(client, MISSING)
     assert replica.run()[1] == {1: MISSING}

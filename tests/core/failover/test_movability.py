@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover.eligibility_reports import Movability
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.failover.eligibility_reports import EligibilityReports
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
@@ -12,7 +12,7 @@ from tests.core.replication.test_replicator import OWNER, B, C, D, client_id
 
 MS = 10**6
 CLIENTS = 300
-MISSING = Obstacle.NO_CONNECTION.because("charon has no connection named 'net'")
+MISSING = IneligibleReason.NO_CONNECTION.because("charon has no connection named 'net'")
 
 
 class Watched(JudgingMesh):
@@ -22,7 +22,7 @@ class Watched(JudgingMesh):
         super().__init__({})
         shared = make_shared(OWNER, peers=AllLive(), replicator=self.owner)
         self.outbox = shared.outbox
-        self.movability = Movability(shared)
+        self.movability = EligibilityReports(shared)
 
     def settle(self):
         for _ in range(60):

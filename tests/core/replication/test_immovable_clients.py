@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model.obstacles import Obstacle
-from gossipsa.core.replication.immovable_clients import ImmovableClients
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.replication.unprotected_clients import UnprotectedClients
 from gossipsa.identifiers import ClientId
 
 ONE, TWO = ClientId(b"1" * 16), ClientId(b"2" * 16)
 
 
 def test_changes_are_told_once_and_what_is_undone_is_none():
-    clients = ImmovableClients()
+    clients = UnprotectedClients()
     clients.note(ONE, None)
     assert not clients.has_news
-    clients.note(ONE, Obstacle.NO_CHILD)
-    clients.note(TWO, Obstacle.PPK)
+    clients.note(ONE, IneligibleReason.NO_CHILD)
+    clients.note(TWO, IneligibleReason.PPK)
     clients.note(TWO, None)
-    assert clients.take_news() == ({Obstacle.NO_CHILD: [ONE]}, [])
-    clients.note(ONE, Obstacle.TOO_LONG)
-    assert clients.counts == {Obstacle.TOO_LONG: 1}
+    assert clients.take_news() == ({IneligibleReason.NO_CHILD: [ONE]}, [])
+    clients.note(ONE, IneligibleReason.TOO_LONG)
+    assert clients.counts == {IneligibleReason.TOO_LONG: 1}
     assert not clients.has_news, "it could not be moved before either"
     clients.note(ONE, None)
     assert clients.take_news() == ({}, [ONE])
@@ -26,8 +26,8 @@ def test_changes_are_told_once_and_what_is_undone_is_none():
 
 
 def test_who_leaves_is_no_news():
-    clients = ImmovableClients()
-    clients.note(ONE, Obstacle.PPK)
+    clients = UnprotectedClients()
+    clients.note(ONE, IneligibleReason.PPK)
     clients.forget(ONE)
     assert not clients.has_news
     assert len(clients) == 0

@@ -7,8 +7,8 @@ from collections import Counter
 import msgspec
 import pytest
 
-from gossipsa.core.model.obstacles import Obstacle
-from gossipsa.core.model.replication_messages import PutRecords, TellVerdicts, Verdict
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.replication_messages import EligibilityVerdict, PutRecords, TellVerdicts
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.ipsec.security_association import IpsecMode
@@ -25,7 +25,7 @@ from tests.core.replication.test_replicator import (
     everywhere,
 )
 
-MISSING = Obstacle.NO_CONNECTION.because("charon has no connection named 'net'")
+MISSING = IneligibleReason.NO_CONNECTION.because("charon has no connection named 'net'")
 
 
 class JudgingMesh(Mesh):
@@ -59,7 +59,7 @@ class JudgingMesh(Mesh):
     def tell(self, holder, clients, **more):
         owned = {client: self.owner.get(client) for client in clients}
         verdicts = tuple(
-            Verdict(client=client, epoch=each.record.epoch, reason=self.refusals.get(holder, ""))
+            EligibilityVerdict(client=client, epoch=each.record.epoch, reason=self.refusals.get(holder, ""))
             for client, each in owned.items()
             if each is not None
         )
@@ -88,7 +88,7 @@ def test_a_client_that_nobody_can_take_keeps_its_copies_and_is_offered_once():
     assert set(owned.copies) == {B, C}
     assert client_id(1) not in mesh.stores[D]
     assert mesh.owner.copies() == {0: 1}
-    assert mesh.owner.immovable.counts == {Obstacle.NO_CONNECTION: 1}
+    assert mesh.owner.immovable.counts == {IneligibleReason.NO_CONNECTION: 1}
     assert not mesh.owner.lack, "there is no lack of what cannot be had"
     told = dict(mesh.told)
     for _ in range(10):
@@ -113,11 +113,11 @@ def test_who_has_new_means_is_tried_again():
 
 
 def test_what_no_gateway_could_do_is_asked_of_no_further_one():
-    reason = Obstacle.TRANSPORT_MODE.because("x")
+    reason = IneligibleReason.TRANSPORT_MODE.because("x")
     mesh = JudgingMesh(dict.fromkeys((B, C), reason))
     mesh.connect()
     assert mesh.told == {"b": 1, "c": 1}
-    assert mesh.owner.immovable.counts == {Obstacle.TRANSPORT_MODE: 1}
+    assert mesh.owner.immovable.counts == {IneligibleReason.TRANSPORT_MODE: 1}
 
 
 def test_a_client_with_other_demands_is_offered_again():

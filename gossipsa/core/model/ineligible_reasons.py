@@ -14,7 +14,7 @@ from gossipsa.plain_text import plural
 REASON_CHARACTERS_MAX = 255
 
 
-class Obstacle(StrEnum):
+class IneligibleReason(StrEnum):
     """The words, as metrics have them."""
 
     TRANSPORT_MODE = "transport-mode"
@@ -43,7 +43,7 @@ class Obstacle(StrEnum):
     @property
     def is_inherent(self) -> bool:
         """True if it lies in the client: no gateway is better than another."""
-        return self in (Obstacle.TRANSPORT_MODE, Obstacle.PPK)
+        return self in (IneligibleReason.TRANSPORT_MODE, IneligibleReason.PPK)
 
     @property
     def summary(self) -> str:
@@ -51,13 +51,13 @@ class Obstacle(StrEnum):
         return _SUMMARIES[self]
 
     @classmethod
-    def of(cls, reason: str) -> Obstacle:
+    def of(cls, reason: str) -> IneligibleReason:
         """The word of a reason. Whatever begins with none of them is OTHER."""
         word = reason.partition(":")[0]
         return cls(word) if word in _WORDS else cls.OTHER
 
 
-_WORDS = frozenset(Obstacle)
+_WORDS = frozenset(IneligibleReason)
 
 
 def summarise(counts: Mapping[str, int]) -> str:
@@ -67,28 +67,28 @@ def summarise(counts: Mapping[str, int]) -> str:
     """
     total = sum(counts.values())
     parts = [
-        f"{count} {Obstacle.of(word).summary}"
+        f"{count} {IneligibleReason.of(word).summary}"
         for word, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))
     ]
     return f"{plural(total, 'client')} cannot fail over: {'; '.join(parts)}"
 
 
 _SUMMARIES = {
-    Obstacle.TRANSPORT_MODE: "in transport mode without a service address",
-    Obstacle.PPK: "with a post-quantum preshared key (PPK), not yet rekeyed",
-    Obstacle.NO_CONNECTION: "whose connection is missing on the standbys",
-    Obstacle.NO_CHILD: "whose child configuration is missing on the standbys",
-    Obstacle.NO_ADDRESS: "for whose address family the standbys have no usable IKE address",
-    Obstacle.SELECTORS: "with unrestricted traffic selectors on both sides",
-    Obstacle.TOO_LONG: "whose state is too large for an HA message (charon.plugins.ha.buflen)",
-    Obstacle.NO_INTERFACE: "whose if_id or mark has no matching interface on the standbys",
-    Obstacle.IN_USE: "whose addresses are in use by another connection on the standbys",
-    Obstacle.OLDER_RELEASE: "whose standbys run a gossipsa version that is too old",
-    Obstacle.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
-    Obstacle.LIBIPSEC: "whose gateway or standby uses charon's kernel-libipsec plugin",
-    Obstacle.NO_HA_PLUGIN: "whose standbys run charon without the ha plugin",
-    Obstacle.UNKNOWN_ADDRESS: "connected to an address that is neither an IKE address nor a service address",
-    Obstacle.BEHIND_NAT: "behind a NAT, with neither a service address nor the client agent",
-    Obstacle.NOT_CHECKED: "whose copies no standby has checked",
-    Obstacle.OTHER: "for other reasons",
+    IneligibleReason.TRANSPORT_MODE: "in transport mode without a service address",
+    IneligibleReason.PPK: "with a post-quantum preshared key (PPK), not yet rekeyed",
+    IneligibleReason.NO_CONNECTION: "whose connection is missing on the standbys",
+    IneligibleReason.NO_CHILD: "whose child configuration is missing on the standbys",
+    IneligibleReason.NO_ADDRESS: "for whose address family the standbys have no usable IKE address",
+    IneligibleReason.SELECTORS: "with unrestricted traffic selectors on both sides",
+    IneligibleReason.TOO_LONG: "whose state is too large for an HA message (charon.plugins.ha.buflen)",
+    IneligibleReason.NO_INTERFACE: "whose if_id or mark has no matching interface on the standbys",
+    IneligibleReason.IN_USE: "whose addresses are in use by another connection on the standbys",
+    IneligibleReason.OLDER_RELEASE: "whose standbys run a gossipsa version that is too old",
+    IneligibleReason.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
+    IneligibleReason.LIBIPSEC: "whose gateway or standby uses charon's kernel-libipsec plugin",
+    IneligibleReason.NO_HA_PLUGIN: "whose standbys run charon without the ha plugin",
+    IneligibleReason.UNKNOWN_ADDRESS: "connected to an address that is neither an IKE address nor a service address",
+    IneligibleReason.BEHIND_NAT: "behind a NAT, with neither a service address nor the client agent",
+    IneligibleReason.NOT_CHECKED: "whose copies no standby has checked",
+    IneligibleReason.OTHER: "for other reasons",
 }

@@ -16,10 +16,10 @@ from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.redirect import local_endpoint, with_endpoints
 from gossipsa.core.failover.unchecked_copies import UncheckedCopies
 from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked
-from gossipsa.core.model.obstacles import Obstacle
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import TellVerdicts, Verdict, in_parts
+from gossipsa.core.model.replication_messages import EligibilityVerdict, TellVerdicts, in_parts
 from gossipsa.core.replication.counter_delivery import CounterDelivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.timers import earliest
@@ -39,7 +39,7 @@ _NEW_MEANS = ClientId(b"")
 """Waits among the clients of whom an owner is to be told: it may try again those that are not here."""
 
 
-class Fitness(Part):
+class Eligibility(Part):
     """Finds out about each copy here, and tells the owners."""
 
     def __init__(self, shared: Shared) -> None:
@@ -107,7 +107,7 @@ class Fitness(Part):
     def failed(self, client: ClientId, reason: str) -> None:
         """It was tried, and could not be done for a reason that lies in the client."""
         # What is in the way for a while is no reason to give up.
-        if client in self._store and Obstacle.of(reason) is not Obstacle.IN_USE:
+        if client in self._store and IneligibleReason.of(reason) is not IneligibleReason.IN_USE:
             self._judge(client, reason)
 
     def hear_acknowledgement(self, sender: Holder, number: int, *, now_ns: int) -> None:
@@ -198,19 +198,19 @@ class Fitness(Part):
         ike_sa = record.state.ike_sa
         own = self._advertised_addresses.could_serve(record)
         if own is None:
-            return Obstacle.NO_ADDRESS.because(
+            return IneligibleReason.NO_ADDRESS.because(
                 f"the standby has no IPv{ike_sa.remote.address.version} IKE address; add one to `[ike] "
                 "addresses` there"
             )
         if self._advertised_addresses.is_missing(own):
-            return Obstacle.NO_ADDRESS.because(
+            return IneligibleReason.NO_ADDRESS.because(
                 f"the standby's IKE address {own} is not on its host; correct `[ike] addresses` there. "
                 "Behind a NAT, the public address belongs in `[ike] public_addresses`"
             )
         if not self._advertised_addresses.is_unmoved(record, own) and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         ):
-            return Obstacle.TRANSPORT_MODE.because(
+            return IneligibleReason.TRANSPORT_MODE.because(
                 "a transport mode SA is bound to its gateway's address; connect the client to a service "
                 "address, or use tunnel mode"
             )
@@ -236,8 +236,8 @@ class Fitness(Part):
     def _judge(self, client: ClientId, reason: str) -> None:
         kept = self._store.peek(client)
         assert kept is not None
-        if reason and Obstacle.of(reason) is Obstacle.OTHER:
-            reason = Obstacle.OTHER.because(reason.removeprefix(f"{Obstacle.OTHER}: "))
+        if reason and IneligibleReason.of(reason) is IneligibleReason.OTHER:
+            reason = IneligibleReason.OTHER.because(reason.removeprefix(f"{IneligibleReason.OTHER}: "))
         if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
             self._able[client] = None
         # A newer record may wait for its own check.
@@ -263,7 +263,7 @@ class Fitness(Part):
                 if kept is not None and kept.owner == owner:
                     is_unchecked = self._unchecked.is_overdue(client)
                     verdicts.append(
-                        Verdict(
+                        EligibilityVerdict(
                             client=client, epoch=kept.epoch, reason=kept.obstacle, is_unchecked=is_unchecked
                         )
                     )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
-from gossipsa.core.model.obstacles import Obstacle
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId
 
 
-class ImmovableClients:
+class UnprotectedClients:
     """Those that every replica refuses, and every other gateway that might have taken them.
 
     Attributes:
@@ -17,8 +17,8 @@ class ImmovableClients:
     """
 
     def __init__(self) -> None:
-        self._obstacles: dict[ClientId, Obstacle] = {}
-        self._counts: Counter[Obstacle] = Counter()
+        self._obstacles: dict[ClientId, IneligibleReason] = {}
+        self._counts: Counter[IneligibleReason] = Counter()
         self._news: dict[ClientId, bool] = {}
         """Who was movable when news were last taken, and is not any more, or the other way round (False)."""
         self.changes = 0
@@ -30,7 +30,7 @@ class ImmovableClients:
         return client in self._obstacles
 
     @property
-    def counts(self) -> Mapping[Obstacle, int]:
+    def counts(self) -> Mapping[IneligibleReason, int]:
         """How many there are for each reason."""
         return self._counts
 
@@ -38,7 +38,7 @@ class ImmovableClients:
     def has_news(self) -> bool:
         return bool(self._news)
 
-    def note(self, client: ClientId, obstacle: Obstacle | None) -> None:
+    def note(self, client: ClientId, obstacle: IneligibleReason | None) -> None:
         """A client cannot be moved, or (None) can be, or may be."""
         known = self._obstacles.get(client)
         if known is obstacle:
@@ -55,10 +55,10 @@ class ImmovableClients:
         self._uncount(client)
         self._news.pop(client, None)
 
-    def take_news(self) -> tuple[dict[Obstacle, list[ClientId]], list[ClientId]]:
+    def take_news(self) -> tuple[dict[IneligibleReason, list[ClientId]], list[ClientId]]:
         """Who ceased to be movable since the last call, by reason, and who began to be."""
         news, self._news = self._news, {}
-        stuck: dict[Obstacle, list[ClientId]] = {}
+        stuck: dict[IneligibleReason, list[ClientId]] = {}
         for client, is_immovable in news.items():
             if is_immovable:
                 stuck.setdefault(self._obstacles[client], []).append(client)
