@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
 from gossipsa.core.emptying import Emptying
+from gossipsa.core.failover_plan import FailoverPlan
 from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
@@ -19,7 +20,6 @@ from gossipsa.core.outages import Takeovers, find_unserved
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.core.succession_plan import SuccessionPlan
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
@@ -88,7 +88,7 @@ class Inspection:
         self._history = History(me.gateway)
         self._takeovers = Takeovers(me.gateway)
         self._rehearsal: Rehearsal | None = None
-        self._plan = SuccessionPlan(
+        self._plan = FailoverPlan(
             own=me.gateway,
             mesh=mesh,
             replicator=replicator,
@@ -161,7 +161,7 @@ class Inspection:
         )
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
-        """Predict what would happen to a gateway's clients if it failed now: see `SuccessionPlan`."""
+        """Predict what would happen to a gateway's clients if it failed now: see `FailoverPlan`."""
         if self._swim.state(gateway) is not MemberState.LEFT:
             return self._plan.rehearse(gateway)
         # Copies of its clients may remain here, but no gateway would notice its failure and use them.

@@ -14,9 +14,9 @@ from gossipsa.core.failover.dead_gateways import LeftGateways
 from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.numbers import PacedRekeys
+from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.takeovers import Takeovers
-from gossipsa.core.failover.turns import Turns
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
@@ -242,7 +242,7 @@ MUTATIONS = (
         plant=lambda: both(
             both(
                 patched(Claims, "_claim", _claim_without_asking),
-                patched(Turns, "wait_ns", lambda *_: 0),
+                patched(TakeoverPriority, "wait_ns", lambda *_: 0),
             ),
             patched(Takeovers, "superseded", lambda *_, **__: False),
         ),

@@ -167,7 +167,7 @@ def _one_gateway_at_a_time(observation: ClientObservation, run: Run) -> Iterator
     if uninvited:
         first = uninvited[0]
         yield FailureKind.UNINVITED, f"{len(uninvited)} packets, the first from {first.gateway}"
-    turns = _turns(observation.packets)
+    turns = _priority(observation.packets)
     if len(set(turns)) < len(turns):
         yield FailureKind.TWO_GATEWAYS, " then ".join(str(gateway) for gateway in turns)
     late_ns = run.killed_at_ns + run.served_within_ns
@@ -192,7 +192,7 @@ def _gateway_at(observation: ClientObservation, at_ns: int) -> Endpoint:
     return gateway
 
 
-def _turns(packets: Sequence[PacketSeen]) -> list[Endpoint]:
+def _priority(packets: Sequence[PacketSeen]) -> list[Endpoint]:
     """The senders of the packets in order, without consecutive repeats."""
     turns: list[Endpoint] = []
     for packet in packets:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.addresses.known import KnownAddresses
 from gossipsa.core.addresses.served_clients import ServedClients
-from gossipsa.core.addresses.takers import Takers
+from gossipsa.core.addresses.standbys import Standbys
+from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
@@ -18,10 +18,10 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
 
     me: Holder
     settings: GatewaySettings
-    known: KnownAddresses
+    known: AddressTable
     peers: Peers
     """The other gateways."""
-    takers: Takers
+    takers: Standbys
     """What they say that they can hold."""
     clients: ServedClients
     outbox: Outbox

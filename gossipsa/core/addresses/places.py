@@ -7,8 +7,8 @@ from collections.abc import Callable
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import Part, Shared
 from gossipsa.core.addresses.paths import PathProbes
+from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, State
-from gossipsa.core.addresses.turns import Turns
 from gossipsa.core.model.address_messages import Reason
 from gossipsa.identifiers import GatewayName, IpAddress
 
@@ -31,12 +31,12 @@ class AddressPlaces(Part):
         self,
         shared: Shared,
         *,
-        turns: Turns,
+        turns: AddressPriority,
         can_take: Callable[[ServiceAddress], bool],
         entropy: Callable[[int], bytes],
     ) -> None:
         super().__init__(shared)
-        self._turns = turns
+        self._priority = turns
         self._can_take = can_take
         self._now_ns = 0
         self.paths = PathProbes(
@@ -77,7 +77,7 @@ class AddressPlaces(Part):
         known = self._known.get(address)
         if known is None:
             return False
-        is_next = known.is_dead and self._can_take(known) and self._turns.is_first(known)
+        is_next = known.is_dead and self._can_take(known) and self._priority.is_first(known)
         return known.state in OURS or (known.state in (State.WATCHED, State.ASKED) and is_next)
 
     def is_served_elsewhere(self, address: IpAddress) -> bool:
@@ -85,7 +85,7 @@ class AddressPlaces(Part):
         known = self._known.get(address)
         if known is None or self.is_served_here(address):
             return False
-        others = (known.rival, *known.claims, *self._turns.takers_of(known))
+        others = (known.rival, *known.claims, *self._priority.takers_of(known))
         return any(name and name != self._me.gateway and self._peers.is_live(name) for name in others)
 
     def could_be_here(self, address: IpAddress) -> bool:

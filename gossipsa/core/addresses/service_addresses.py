@@ -15,19 +15,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from gossipsa.core.addresses.address import ServiceAddress
+from gossipsa.core.addresses.advertisements import Advertisements
+from gossipsa.core.addresses.election import Election
 from gossipsa.core.addresses.inspection import AddressInspection
-from gossipsa.core.addresses.known import KnownAddresses
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.addresses.news import AddressNews
 from gossipsa.core.addresses.part import Part, Shared
-from gossipsa.core.addresses.partings import Partings
+from gossipsa.core.addresses.pending_releases import PendingReleases
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.planned import PlannedPasses
+from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.served_clients import Awaited, Copies, ServedClients
+from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, Event, State
-from gossipsa.core.addresses.succession import Succession
-from gossipsa.core.addresses.takers import Takers
-from gossipsa.core.addresses.turns import Turns
+from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover.unused_routes import SETTLING_NS
 from gossipsa.core.model.address_messages import (
     AddressClaim,
@@ -94,30 +94,30 @@ class ServiceAddresses(Part):
         shared = Shared(
             me=me,
             settings=settings,
-            known=KnownAddresses(),
+            known=AddressTable(),
             peers=peers,
-            takers=Takers(peers=peers, settings=settings.replication),
+            takers=Standbys(peers=peers, settings=settings.replication),
             clients=ServedClients(copies, awaited=awaited, peers=peers),
             outbox=outbox,
         )
         super().__init__(shared)
-        self._turns = Turns(shared)
+        self._priority = AddressPriority(shared)
         self._planned = PlannedPasses(shared)
         self._inspection = AddressInspection(shared)
-        self.places = AddressPlaces(shared, turns=self._turns, can_take=self._can_take, entropy=entropy)
+        self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
-        self._news = AddressNews(shared, copies=copies, paths=self.paths)
+        self._news = Advertisements(shared, copies=copies, paths=self.paths)
         self._timers: Timers[IpAddress] = Timers()
         """Of those that are asked, taken, left or yielded."""
-        self._succession = Succession(
+        self._succession = Election(
             shared,
             news=self._news,
-            turns=self._turns,
+            turns=self._priority,
             timers=self._timers,
             can_take=self._can_take,
             fire=self._fire,
         )
-        self._partings = Partings(shared)
+        self._pending_releases = PendingReleases(shared)
         self._came: list[IpAddress] = []
         self._regained: dict[IpAddress, Holder] = {}
         self._has_looked = False
@@ -143,11 +143,11 @@ class ServiceAddresses(Part):
 
     def take_left(self) -> tuple[IpAddress, ...]:
         """Addresses that we have given up since the last call: their clients speak to another gateway."""
-        return self._partings.take_due(now_ns=self._now_ns)
+        return self._pending_releases.take_due(now_ns=self._now_ns)
 
     def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
         """One of those clients is about to be released: its replicas are reminded until somebody has it."""
-        self._partings.let_go(owned, now_ns=now_ns)
+        self._pending_releases.let_go(owned, now_ns=now_ns)
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses that we have got since the last call: their clients are ours to take, at once."""
@@ -167,7 +167,7 @@ class ServiceAddresses(Part):
             self._review_ns,
             self._timers.next_deadline_ns(),
             self.paths.next_deadline_ns(),
-            self._partings.next_deadline_ns(),
+            self._pending_releases.next_deadline_ns(),
             self._news.next_deadline_ns(),
             self._succession.next_deadline_ns(now_ns=self._now_ns),
         )
@@ -242,17 +242,17 @@ class ServiceAddresses(Part):
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
         """Asks ahead of the verdict, if there is an address that we might take."""
         for known in self._known.held_by(name):
-            if self._turns.has_one(known):
+            if self._priority.has_one(known):
                 self._succession.doubt(known, name, now_ns)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         self._gateway_lost(name, now_ns)
         for known in self._known.held_by(name):
-            if self._turns.has_one(known):
+            if self._priority.has_one(known):
                 self._succession.doubt(known, name, now_ns)
                 if known.doubted == name and not known.is_dead:
                     known.is_dead = True
-                    known.turn_ns = now_ns + self._turns.wait_ns(known)
+                    known.turn_ns = now_ns + self._priority.wait_ns(known)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
         """It said goodbye: its addresses stay where they are, as its clients do."""
@@ -408,7 +408,7 @@ class ServiceAddresses(Part):
             # mark: unheld-address-retried
             wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
         elif event is Event.LEFT:
-            self._partings.begin(known.address, now_ns=now_ns)
+            self._pending_releases.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
             if known.passed_to is None:
                 # Who holds it has said so, and may never have heard that we had it.
@@ -434,7 +434,7 @@ class ServiceAddresses(Part):
         elif known.state is State.TAKING:
             for name in self._succession.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
-            self._partings.begin(known.address, now_ns=now_ns)
+            self._pending_releases.begin(known.address, now_ns=now_ns)
             self._fire(known, Event.FAILED, now_ns)
 
     # Who holds what
@@ -480,7 +480,7 @@ class ServiceAddresses(Part):
         known.left_ns = None
         if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
             # Clients that we found here before we heard of that speak to it.
-            self._partings.begin(known.address, now_ns=now_ns)
+            self._pending_releases.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
             # An earlier boot of its own had a higher one: others go by that.
             self._outbox.send(
@@ -540,7 +540,7 @@ class ServiceAddresses(Part):
     def _review(self, now_ns: int) -> None:
         self.paths.review()
         # mark: pending-releases-reviewed
-        self._partings.review(now_ns=now_ns)
+        self._pending_releases.review(now_ns=now_ns)
         self._news.review()
         for known in self._known.held():
             self._pass_if_due(known, now_ns)
@@ -565,9 +565,9 @@ class ServiceAddresses(Part):
 
         One that is passed on by plan is held again by then.
         """
-        if known.left_ns is None or not self._turns.has_one(known):
+        if known.left_ns is None or not self._priority.has_one(known):
             return False
-        return now_ns >= known.left_ns + _PASSING_NS + self._turns.wait_ns(known)
+        return now_ns >= known.left_ns + _PASSING_NS + self._priority.wait_ns(known)
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
         """An address follows clients that were lost here, leaves a gateway that is being emptied, and goes

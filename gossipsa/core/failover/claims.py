@@ -15,8 +15,8 @@ from gossipsa.core.failover.case import Attempt, Case
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.priority import SHARED_MIN
 from gossipsa.core.failover.states import PAST_CLAIM, Event, State
-from gossipsa.core.failover.turns import SHARED_MIN
 from gossipsa.core.model.failover_messages import (
     AnswerClaims,
     CeilingClaim,

@@ -16,9 +16,9 @@ from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.pinholes import NatPinholes
+from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.takeovers import Takeovers
-from gossipsa.core.failover.turns import Turns
 from gossipsa.core.model.effects import CloseWindow
 from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -53,7 +53,7 @@ class Coordinator(Part):
         super().__init__(shared)
         self._announcer = announcer
         self._is_leaving = False
-        turns, numbers = Turns(shared), TakerNumbers(shared)
+        turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
         self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(

@@ -19,7 +19,7 @@ from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
 from gossipsa.core.failover.part import Part, Shared
-from gossipsa.core.failover.turns import Turns, Unbegun
+from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.core.model.settings import TakeoverSettings
@@ -36,7 +36,7 @@ longer than that."""
 class _DeadGateway:
     __slots__ = ("begun", "failed", "liveness", "unbegun", "vetoed")
 
-    def __init__(self, liveness: IkeLiveness, unbegun: Unbegun) -> None:
+    def __init__(self, liveness: IkeLiveness, unbegun: PendingTakeovers) -> None:
         self.liveness = liveness
         self.unbegun = unbegun
         self.failed = False
@@ -51,11 +51,11 @@ class DeadGateways(Part):
         self,
         shared: Shared,
         *,
-        turns: Turns,
+        turns: TakeoverPriority,
         awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
     ) -> None:
         super().__init__(shared)
-        self._turns = turns
+        self._priority = turns
         self._awaits_clients_of = awaits_clients_of
         self._gateways: dict[GatewayName, _DeadGateway] = {}
 
@@ -168,7 +168,7 @@ class DeadGateways(Part):
         addresses = self._peers.ike_addresses(name) or self._addresses_in_records(name)
         self._gateways[name] = _DeadGateway(
             IkeLiveness(name, addresses, settings=self._settings),
-            Unbegun(name, store=self._store, turns=self._turns),
+            PendingTakeovers(name, store=self._store, turns=self._priority),
         )
 
     def _addresses_in_records(self, name: GatewayName) -> tuple[IpAddress, ...]:

@@ -14,9 +14,9 @@ from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.pinholes import NatPinholes
+from gossipsa.core.failover.priority import InstallQueue, TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.failover.states import INSTALLED, Event, State
-from gossipsa.core.failover.turns import InstallQueue, Turns
 from gossipsa.core.model.effects import RemoveClient, RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -44,13 +44,13 @@ class Takeovers(Part):
         self,
         shared: Shared,
         *,
-        turns: Turns,
+        turns: TakeoverPriority,
         numbers: TakerNumbers,
         calls_client_of: Callable[[Holder], None],
         open_doors: NatPinholes,
     ) -> None:
         super().__init__(shared)
-        self._turns = turns
+        self._priority = turns
         self._numbers = numbers
         self._calls_client_of = calls_client_of
         self._pinholes = open_doors
@@ -196,17 +196,17 @@ class Takeovers(Part):
         """How long a client is left to nearer replicas."""
         address = record.state.ike_sa.local.address
         if record.owner == self._me.gateway and record.replicas:
-            return self._turns.former_owner_wait_ns(address)
-        return self._turns.wait_ns(record.replicas, address)
+            return self._priority.former_owner_wait_ns(address)
+        return self._priority.wait_ns(record.replicas, address)
 
     def _take_turn_unless_others_do(self, case: Case, now_ns: int) -> None:
         """A client that no other replica has tried yet is left to a nearer one that is busy."""
         kept, until_ns = self._store.peek(case.client), 0
-        if kept is not None and self._turns.is_left_to_replicas(kept):
+        if kept is not None and self._priority.is_left_to_replicas(kept):
             self.drop_copy(case.client, kept.epoch, now_ns=now_ns)
             return
         if kept is not None and case.attempt.promised == kept.epoch:
-            until_ns = self._turns.nearer_at_work_until_ns(case.attempt.owner, kept.replicas)
+            until_ns = self._priority.nearer_at_work_until_ns(case.attempt.owner, kept.replicas)
         if now_ns < until_ns:
             self._cases.wait(case, until_ns=until_ns)
         else:
@@ -344,7 +344,7 @@ class Takeovers(Part):
 
     def _yield(self, case: Case, now_ns: int) -> None:
         assert case.attempt.rival is not None
-        self._turns.claimed(case.attempt.owner, by=case.attempt.rival, now_ns=now_ns)
+        self._priority.claimed(case.attempt.owner, by=case.attempt.rival, now_ns=now_ns)
         self._cases.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
 
     def _give_back(self, case: Case, now_ns: int) -> None:

@@ -4,8 +4,8 @@ from gossipsa.core.failover import claims as module
 from gossipsa.core.failover.case import Attempt
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
-from gossipsa.core.failover.turns import Turns
 from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, Verdict
 from gossipsa.identifiers import BootId, GatewayName, Holder
 from tests.core.failover.shared import make_shared
@@ -23,7 +23,7 @@ def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch
     case = cases.begin_takeover(CLIENT, Attempt(OTHER, epoch, epoch, epoch, False, asked=asked), now_ns=0)
     cases.fire(case, Event.TURN_CAME, now_ns=0)
     cases.wait(case, until_ns=SECOND)
-    dead_gateways = DeadGateways(shared, turns=Turns(shared))
+    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))
     claims = module.Claims(shared, numbers=TakerNumbers(shared), dead_gateways=dead_gateways)
     claims.hear_claim(BUSY, Claim(owner=OTHER, claims=()), now_ns=0)
     cases.deadlines.tick(now_ns=SECOND)

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from gossipsa.core.failover.dead_gateways import DeadGateways
-from gossipsa.core.failover.turns import Turns
+from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.model.effects import ProbeIke, Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
@@ -47,7 +47,7 @@ class Taker:
                 replicas=(ME,),
             )
             self.store.put(RecordCopy(record=record))
-        self.dead = DeadGateways(shared, turns=Turns(shared))
+        self.dead = DeadGateways(shared, turns=TakeoverPriority(shared))
         self.dead.failed(OWNER.gateway)
 
     def begun(self, *, answers: bool, at: IpAddress = GATEWAY.address) -> int:

@@ -8,8 +8,8 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.failover import turns
-from gossipsa.core.failover.turns import Turns, Unbegun
+from gossipsa.core.failover import priority as turns
+from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
@@ -36,7 +36,7 @@ class Replica:
     def __init__(self, clients: int) -> None:
         shared = make_shared(ME, peers=NearerLives())
         self.store = shared.store
-        self.turns = Turns(shared)
+        self.turns = TakeoverPriority(shared)
         self.clients = [ClientId(number.to_bytes(16, "big")) for number in range(clients)]
         for number, client in enumerate(self.clients):
             record = ClientRecord(
@@ -49,7 +49,7 @@ class Replica:
                 replicas=(NEARER, ME) if number % 2 else (ME, NEARER),
             )
             shared.store.put(RecordCopy(record=record))
-        self.unbegun = Unbegun(OWNER.gateway, store=shared.store, turns=self.turns)
+        self.unbegun = PendingTakeovers(OWNER.gateway, store=shared.store, turns=self.turns)
         self.unbegun.add(self.clients)
 
 

@@ -18,7 +18,7 @@ from gossipsa.core.replication.distance import Distances
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 
 
-class Takers:
+class Standbys:
     """What other gateways say that they can hold."""
 
     def __init__(self, *, peers: Peers, settings: ReplicationSettings) -> None:

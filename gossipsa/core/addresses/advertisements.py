@@ -18,7 +18,7 @@ _ANSWER_NS = _S // 2
 """A reachable client confirms a redirect within this time."""
 
 
-class AddressNews(Part):
+class Advertisements(Part):
     """All is said at once, to whom it concerns, at the end of a run of the core."""
 
     def __init__(self, shared: Shared, *, copies: Copies, paths: PathProbes | None = None) -> None:

@@ -26,7 +26,7 @@ class _Released:
         self.due_ns = self.end_ns = 0
 
 
-class Partings(Part):
+class PendingReleases(Part):
     """The clients are let go when the holder has their copies: after a partition it has none of those that
     connected meanwhile, and nobody else can call them.
 

@@ -12,7 +12,7 @@ _KNOWN_MAX = 16_384
 """More than a mesh has: those beyond are ignored."""
 
 
-class KnownAddresses:
+class AddressTable:
     """By address."""
 
     def __init__(self) -> None:

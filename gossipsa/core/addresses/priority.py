@@ -10,7 +10,7 @@ from gossipsa.identifiers import GatewayName
 _MARGIN_NS = 250_000_000
 
 
-class Turns(Part):
+class AddressPriority(Part):
     """Ours, among those of the others."""
 
     def takers_of(self, known: ServiceAddress) -> tuple[GatewayName, ...]:

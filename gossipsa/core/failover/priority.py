@@ -1,10 +1,10 @@
 """In which order the replicas of a dead gateway's clients begin with them.
 
-`Turns`: of the replicas that live, the nearest to the client's gateway takes over (rule R4). Clients of a
+`TakeoverPriority`: of the replicas that live, the nearest to the client's gateway takes over (rule R4). Clients of a
 service address are taken over with it. Most of them hear nobody else, and to call them from elsewhere would
 only keep them from the gateway that has their address.
 
-`Unbegun`: the clients of one dead gateway with which nothing has been done here. Those with the same replicas
+`PendingTakeovers`: the clients of one dead gateway with which nothing has been done here. Those with the same replicas
 wait together, however many they are: a replica before us that is at work goes on with all of them. Of very
 many clients each replica has a share, if they are near each other: the last client waits half as long.
 
@@ -44,7 +44,7 @@ _AT_WORK_WITH_MANY_NS = 3_000 * _MS
 """The same if it has very many to take: it is slow, and two that call the same clients are slower."""
 
 
-class Turns(Part):
+class TakeoverPriority(Part):
     """The order in which replicas of a record begin, and how long one waits for those before it."""
 
     def __init__(self, shared: Shared) -> None:
@@ -137,13 +137,13 @@ class _Line:
         """The most active one last."""
 
 
-class Unbegun:
+class PendingTakeovers:
     """Says with which clients to begin: with ours first, and always with the most active ones."""
 
-    def __init__(self, owner: GatewayName, *, store: RecordStore, turns: Turns) -> None:
+    def __init__(self, owner: GatewayName, *, store: RecordStore, turns: TakeoverPriority) -> None:
         self._owner = owner
         self._store = store
-        self._turns = turns
+        self._priority = turns
         self._clients: dict[ClientId, None] = {}
         self._lines: list[_Line] = []
         self._is_in_order = True
@@ -185,7 +185,7 @@ class Unbegun:
         for line in self._lines:
             if line.replicas and now_ns >= line.due_ns:
                 line.due_ns = max(
-                    line.due_ns, self._turns.nearer_at_work_until_ns(self._owner, line.replicas)
+                    line.due_ns, self._priority.nearer_at_work_until_ns(self._owner, line.replicas)
                 )
             while now_ns >= line.due_ns and line.clients and at_most > 0:
                 client = line.clients.pop()
@@ -239,10 +239,10 @@ class Unbegun:
     def _shares(self, kept: PackedRecord, clients: int, ours: _Line, now_ns: int) -> list[_Line]:
         """The lines of clients like this one, so many of them: one, or one a replica."""
         replicas, address = kept.replicas, kept.address
-        sharing = self._turns.sharing(replicas, address) if clients > SHARED_MIN else []
+        sharing = self._priority.sharing(replicas, address) if clients > SHARED_MIN else []
         shares = []
         for order in [tuple(dict.fromkeys((first, *replicas))) for first in sharing] or [replicas]:
-            wait_ns = self._turns.wait_ns(order, address)
+            wait_ns = self._priority.wait_ns(order, address)
             shares.append(_Line(now_ns + wait_ns, order) if wait_ns else ours)
         return shares
 

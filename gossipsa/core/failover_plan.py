@@ -23,8 +23,8 @@ _NOT_CHECKED = IneligibleReason.NOT_CHECKED.because(
 )
 
 
-class SuccessionPlan:
-    """The order that `Turns` follows, and the copies that count, looked at before it matters."""
+class FailoverPlan:
+    """The order that `AddressPriority` follows, and the copies that count, looked at before it matters."""
 
     def __init__(
         self,

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.news import AddressNews
+from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, Event, State
-from gossipsa.core.addresses.turns import Turns
 from gossipsa.core.failover.dead_gateways import IkeLiveness, IkeVerdict
 from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, Reason
 from gossipsa.core.model.effects import TakeAddress
@@ -24,7 +24,7 @@ _QUESTIONS_A_VETO = 3
 """An IKE daemon that answers is asked so often while one answer holds."""
 
 
-class Succession(Part):
+class Election(Part):
     """All addresses that are watched, or asked for.
 
     Args:
@@ -37,15 +37,15 @@ class Succession(Part):
         self,
         shared: Shared,
         *,
-        news: AddressNews,
-        turns: Turns,
+        news: Advertisements,
+        turns: AddressPriority,
         timers: Timers[IpAddress],
         can_take: Callable[[ServiceAddress], bool],
         fire: Callable[[ServiceAddress, Event, int], None],
     ) -> None:
         super().__init__(shared)
         self._news = news
-        self._turns = turns
+        self._priority = turns
         self._timers = timers
         self._can_take = can_take
         self._fire = fire
@@ -109,13 +109,13 @@ class Succession(Part):
             if verdict is IkeVerdict.SILENT and not known.is_silent:
                 self._await_witnesses(known, now_ns)
             return
-        if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._turns.wait_ns(known)):
+        if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._priority.wait_ns(known)):
             # Turns count from the end of a veto, which those before us may notice a question later.
             known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _QUESTIONS_A_VETO
         # Where no gateway has died nobody waits, and nothing is gained by asking early.
         is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
-        if is_due and all(self._turns.is_before(known, asker) for asker in known.questions):
+        if is_due and all(self._priority.is_before(known, asker) for asker in known.questions):
             self._outbid_askers(known)
             self._fire(known, Event.SILENT, now_ns)
         elif known.questions and verdict is not IkeVerdict.UNDECIDED:
