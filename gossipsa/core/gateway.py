@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 
 from gossipsa.core.clients import Clients
-from gossipsa.core.emptying import Emptying
+from gossipsa.core.drain import Drain
 from gossipsa.core.first_contact import FirstContact, is_unsealed
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
@@ -85,7 +85,7 @@ class Gateway:
         self._outbox = Outbox(ignored=OPTIONAL_EFFECTS - optional_effects)
         self._counts: Counter[str] = Counter()
         self._own_metadata = OwnMetadata(settings)
-        self._emptying = Emptying(absence_ns=settings.takeover.ike_daemon_absence_ns)
+        self._drain_state = Drain(absence_ns=settings.takeover.ike_daemon_absence_ns)
         sessions = Sessions(keyring=keyring, boot=boot, entropy=entropy)
         self._introductions = Introductions(
             keyring=keyring, own=settings.mesh_endpoint, entropy=entropy, outbox=self._outbox
@@ -177,7 +177,7 @@ class Gateway:
             swim=self._swim,
             mesh=self._mesh,
             port=self._port,
-            emptying=self._emptying,
+            emptying=self._drain_state,
             replicator=replicator,
             store=store,
             clients=self._clients,
@@ -228,7 +228,7 @@ class Gateway:
                     {Step.TIMER: partial(self._renewed.tick, self._members), Step.SEND: self._send_renewed},
                 ),
                 Entry(self._contacts, {Step.TIMER: self._remember_contacts}),
-                Entry(self._emptying, {Step.AFTER_TIMERS: self._drain_if_due}),
+                Entry(self._drain_state, {Step.AFTER_TIMERS: self._drain_if_due}),
                 Entry(self._own_metadata, {Step.EVERY_SECOND: self._advertise_load}),
                 Entry(
                     self._partners,
@@ -334,14 +334,14 @@ class Gateway:
             case IdentitiesGiven(identities=identities):
                 self._renewed.take(identities, sender=None, now_ns=now_ns)
             case inputs.DrainRequested(draining=draining):
-                self._emptying.drain(draining=draining)
+                self._drain_state.drain(draining=draining)
                 self._empty_or_use(now_ns)
             case inputs.IkeDaemonStopped():
                 self._clients.handle(event, now_ns=now_ns)
-                self._emptying.ike_daemon_stopped(now_ns=now_ns)
+                self._drain_state.ike_daemon_stopped(now_ns=now_ns)
             case inputs.IkeDaemonStarted():
                 self._clients.handle(event, now_ns=now_ns)
-                self._emptying.ike_daemon_started()
+                self._drain_state.ike_daemon_started()
                 self._empty_or_use(now_ns)
             case inputs.AddressesFound(addresses=addresses):
                 if self._own_metadata.serve_at(addresses):
@@ -360,7 +360,7 @@ class Gateway:
 
     def _start(self, now_ns: int, *, expects_seeds: bool) -> None:
         self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
-        self._emptying.ike_daemon_stopped(now_ns=now_ns)
+        self._drain_state.ike_daemon_stopped(now_ns=now_ns)
         self._trust.start(now_ns=now_ns)
         self._introductions.start(
             seeds=self._settings.seeds, remembered=self._contacts.remembered, now_ns=now_ns
@@ -389,7 +389,7 @@ class Gateway:
         self._is_small_talk = not has_chores
 
     def _drain_if_due(self, *, now_ns: int) -> None:
-        self._emptying.tick(now_ns=now_ns)
+        self._drain_state.tick(now_ns=now_ns)
         self._empty_or_use(now_ns)
 
     def _advertise_load(self, *, now_ns: int) -> None:
@@ -436,7 +436,7 @@ class Gateway:
 
     def _empty_or_use(self, now_ns: int) -> None:
         """Tells the mesh, and has clients moved, once there is a reason to empty us, or none left."""
-        reasons = self._emptying.reasons
+        reasons = self._drain_state.reasons
         if self._own_metadata.drain(draining=bool(reasons)):
             self._outbox.report(
                 "draining" if reasons else "undrained", detail=", ".join(reason.value for reason in reasons)

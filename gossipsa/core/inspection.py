@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
-from gossipsa.core.emptying import Emptying
+from gossipsa.core.drain import Drain
 from gossipsa.core.failover_plan import FailoverPlan
 from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort
@@ -69,7 +69,7 @@ class Inspection:
         swim: Swim,
         mesh: MeshView,
         port: MeshPort,
-        emptying: Emptying,
+        emptying: Drain,
         replicator: Replicator,
         store: RecordStore,
         clients: Clients,
@@ -79,7 +79,7 @@ class Inspection:
         self._swim = swim
         self._mesh = mesh
         self._port = port
-        self._emptying = emptying
+        self._drain_state = emptying
         self._replicator = replicator
         self._store = store
         self._clients = clients
@@ -222,8 +222,8 @@ class Inspection:
             roles=dict(sorted(self._roles().items())),
             short_since_s=None if lack.since_ns is None else _age_s(lack.since_ns, now_ns),
             counts=dict(sorted(counts.items())),
-            draining=bool(self._emptying.reasons),
-            draining_because=tuple(reason.value for reason in self._emptying.reasons),
+            draining=bool(self._drain_state.reasons),
+            draining_because=tuple(reason.value for reason in self._drain_state.reasons),
             settled=self._clients.has_settled,
             moving=self._clients.moving,
             immovable=self._unprotected(),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from gossipsa.core.emptying import Reason as DrainReason
+from gossipsa.core.drain import DrainReason
 from gossipsa.core.swim.outputs import Way
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check, named

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from gossipsa.cli.doctor import render
 from gossipsa.cli.status_view import render_status
-from gossipsa.core.emptying import Reason as DrainReason
+from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.metrics import metric_families, render_text
 from gossipsa.examination import Check, as_warnings, not_checked, problem, warning

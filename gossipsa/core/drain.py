@@ -9,14 +9,14 @@ from __future__ import annotations
 from enum import Enum
 
 
-class Reason(Enum):
+class DrainReason(Enum):
     """Why a gateway is emptied."""
 
     OPERATOR = "requested by the operator"
     IKE_DAEMON_MISSING = "the IKE daemon is down"
 
 
-class Emptying:
+class Drain:
     """The reasons that hold now. It empties nothing itself.
 
     Args:
@@ -26,19 +26,19 @@ class Emptying:
     def __init__(self, *, absence_ns: int) -> None:
         self._absence_ns = absence_ns
         self._missing_at_ns: int | None = None
-        self._reasons: dict[Reason, None] = {}
+        self._reasons: dict[DrainReason, None] = {}
 
     @property
-    def reasons(self) -> tuple[Reason, ...]:
+    def reasons(self) -> tuple[DrainReason, ...]:
         """Why the gateway is to be emptied; none if it is to be used."""
         return tuple(self._reasons)
 
     def drain(self, *, draining: bool) -> None:
         """The operator says what he wants."""
         if draining:
-            self._reasons[Reason.OPERATOR] = None
+            self._reasons[DrainReason.OPERATOR] = None
         else:
-            self._reasons.pop(Reason.OPERATOR, None)
+            self._reasons.pop(DrainReason.OPERATOR, None)
 
     def ike_daemon_stopped(self, *, now_ns: int) -> None:
         """It died, or was not heard of yet."""
@@ -47,12 +47,12 @@ class Emptying:
 
     def ike_daemon_started(self) -> None:
         self._missing_at_ns = None
-        self._reasons.pop(Reason.IKE_DAEMON_MISSING, None)
+        self._reasons.pop(DrainReason.IKE_DAEMON_MISSING, None)
 
     def tick(self, *, now_ns: int) -> None:
         if self._missing_at_ns is not None and now_ns >= self._missing_at_ns:
             self._missing_at_ns = None
-            self._reasons[Reason.IKE_DAEMON_MISSING] = None
+            self._reasons[DrainReason.IKE_DAEMON_MISSING] = None
 
     def next_deadline_ns(self) -> int | None:
         """When the IKE daemon will count as missing."""
