@@ -66,7 +66,7 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, order=False, gc=Fal
         return f"[{self.address}]:{self.port}" if self.address.version == 6 else f"{self.address}:{self.port}"
 
 
-class Holder(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
+class GatewayInstance(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
     """One instance of one gateway. Lanes are granted to instances, and instances acknowledge records."""
 
     gateway: SentName
@@ -90,3 +90,7 @@ class Epoch(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
 
     def __str__(self) -> str:
         return f"{self.counter}.{self.boot.hex()[:8]}"
+
+
+Holder = GatewayInstance
+"""The name in earlier releases."""

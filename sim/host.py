@@ -21,7 +21,7 @@ from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.errors import PeerError
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header
 from gossipsa.ikev2.liveness import is_sign_of_life
 from gossipsa.ikev2.registry import PayloadType
@@ -114,7 +114,7 @@ class Host:
         """The list kept on disk, if there is one."""
         self.members: tuple[Endpoint, ...] = ()
         """Where members were, as kept on disk."""
-        self.called_owners: tuple[Holder, ...] = ()
+        self.called_owners: tuple[GatewayInstance, ...] = ()
         """Whose clients were told to come, as kept on disk."""
         self.is_drained = False
         """The operator wants it emptied, as kept on disk."""

@@ -15,8 +15,8 @@ from gossipsa.core.failover.states import State
 from gossipsa.core.input_router import InputRouter
 from gossipsa.core.message_router import route_message
 from gossipsa.core.model import inputs
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox, StateMessage
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.part_table import schedule_parts
 from gossipsa.core.parts import Parts
@@ -26,7 +26,7 @@ from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.scheduler import ChangedMember, Membership, Step
 from gossipsa.core.tickets.given_keys import GivenKeys
-from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from gossipsa.wire.keyring import Keyring
 
 
@@ -40,10 +40,10 @@ class Clients:
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         settings: GatewaySettings,
         keyring: Keyring,
-        peers: Peers,
+        peers: Members,
         ledger: LaneLedger,
         store: RecordStore,
         replicator: Replicator,
@@ -51,7 +51,7 @@ class Clients:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
-        called_owners: tuple[Holder, ...],
+        called_owners: tuple[GatewayInstance, ...],
     ) -> None:
         parts = self._parts = Parts(
             me=me,
@@ -131,7 +131,7 @@ class Clients:
         """Handle an input about clients from the IKE daemon, the kernel or the operator."""
         self._inputs.handle(event, now_ns=now_ns)
 
-    def hear(self, sender: Holder, message: StateMessage, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, message: StateMessage, *, now_ns: int) -> None:
         """Handle another gateway's message about clients or service addresses."""
         route_message(self._parts, sender, message, is_draining=self._is_draining, now_ns=now_ns)
 

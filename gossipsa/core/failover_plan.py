@@ -12,7 +12,7 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.status import CopyStatus, Rehearsal
 
 NO_COPY = "no-copy"
@@ -128,7 +128,7 @@ class FailoverPlan:
                 return holder.gateway
         return None
 
-    def _is_there(self, holder: Holder) -> bool:
+    def _is_there(self, holder: GatewayInstance) -> bool:
         return self._mesh.is_live(holder.gateway) and self._mesh.holder(holder.gateway) == holder
 
 

@@ -29,7 +29,7 @@ from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
-from gossipsa.core.partners import Partners
+from gossipsa.core.replica_set import ReplicaSet
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.placement import Placement
 from gossipsa.core.replication.replicator import Replicator
@@ -40,7 +40,7 @@ from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.sessions import Channel, Sessions
@@ -76,12 +76,12 @@ class Gateway:
         random: Random,
         entropy: Callable[[int], bytes],
         remembered: tuple[Endpoint, ...] = (),
-        called_owners: tuple[Holder, ...] = (),
+        called_owners: tuple[GatewayInstance, ...] = (),
         optional_effects: frozenset[type[Effect]] = frozenset(),
     ) -> None:
         self._settings = settings
         self._keyring = keyring
-        me = Holder(keyring.name, boot)
+        me = GatewayInstance(keyring.name, boot)
         self._outbox = Outbox(ignored=OPTIONAL_EFFECTS - optional_effects)
         self._counts: Counter[str] = Counter()
         self._own_metadata = OwnMetadata(settings)
@@ -119,7 +119,7 @@ class Gateway:
             me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
         )
         given_keys = GivenKeys(keyring=keyring, entropy=entropy)
-        self._partners = Partners(
+        self._replica_set = ReplicaSet(
             copies=settings.replication.replicas,
             placement=Placement(
                 owner=keyring.name,
@@ -154,7 +154,7 @@ class Gateway:
             swim=self._swim,
             mesh=self._mesh,
             port=self._port,
-            partners=self._partners,
+            partners=self._replica_set,
             trust=self._trust,
             clients=self._clients,
             outbox=self._outbox,
@@ -231,8 +231,11 @@ class Gateway:
                 Entry(self._drain_state, {Step.AFTER_TIMERS: self._drain_if_due}),
                 Entry(self._own_metadata, {Step.EVERY_SECOND: self._advertise_load}),
                 Entry(
-                    self._partners,
-                    {Step.EVERY_SECOND: self._partners.choose_in_turn, Step.SEND: self._partners.finish},
+                    self._replica_set,
+                    {
+                        Step.EVERY_SECOND: self._replica_set.choose_in_turn,
+                        Step.SEND: self._replica_set.finish,
+                    },
                 ),
                 Entry(self._keyring, {Step.SEND: lambda now_ns: self._report_refused()}),
             )
@@ -417,7 +420,7 @@ class Gateway:
             sender, message = heard
             self._hear_message(sender, message, now_ns)
 
-    def _hear_message(self, sender: Holder, message: MeshMessage, now_ns: int) -> None:
+    def _hear_message(self, sender: GatewayInstance, message: MeshMessage, now_ns: int) -> None:
         match message:
             case Gossip():
                 self._membership.hear(sender, message, now_ns=now_ns)

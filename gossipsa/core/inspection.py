@@ -23,7 +23,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import (
     ClientExplanation,
@@ -64,7 +64,7 @@ class Inspection:
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         keyring: Keyring,
         swim: Swim,
         mesh: MeshView,

@@ -25,7 +25,7 @@ from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.tickets.newcomers import Newcomers
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance
 
 
 class JointRules(Part):
@@ -92,7 +92,7 @@ class JointRules(Part):
         for case in self._connections.end_twin(twin, now_ns=now_ns):
             self._reclaim.left_to_us(
                 case.client,
-                Holder(twin.owner, twin.epoch.boot),
+                GatewayInstance(twin.owner, twin.epoch.boot),
                 next_message_id=min(message_ids_for(twin, is_living=True) or (0,)),
                 now_ns=now_ns,
             )

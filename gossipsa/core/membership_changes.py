@@ -11,11 +11,11 @@ from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.partners import Partners
+from gossipsa.core.replica_set import ReplicaSet
 from gossipsa.core.swim import outputs as swim_events
 from gossipsa.core.swim.outputs import Outputs
 from gossipsa.core.swim.swim import Swim
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import GatewayInstance, GatewayName
 from gossipsa.plain_text import plural
 from gossipsa.wire.sessions import Channel
 
@@ -29,7 +29,7 @@ class MembershipChanges:
         swim: Swim,
         mesh: MeshView,
         port: MeshPort,
-        partners: Partners,
+        partners: ReplicaSet,
         trust: TrustKeeper,
         clients: Clients,
         outbox: Outbox,
@@ -37,7 +37,7 @@ class MembershipChanges:
         self._swim = swim
         self._mesh = mesh
         self._port = port
-        self._partners = partners
+        self._replica_set = partners
         self._trust = trust
         self._clients = clients
         self._outbox = outbox
@@ -46,7 +46,7 @@ class MembershipChanges:
         self._came: list[GatewayName] = []
         """Who is alive since the last look at our partners."""
 
-    def hear(self, sender: Holder, message: Gossip, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, message: Gossip, *, now_ns: int) -> None:
         """Gossip of a gateway, which speaks for its present boot only."""
         if message.packet.boot != sender.boot:
             self._outbox.report(
@@ -79,12 +79,12 @@ class MembershipChanges:
                 self._port.seal(output.to, Gossip(packet=output.packet), channel, now_ns=now_ns)
             else:
                 self.has_news = True
-                self._partners.members_changed()
+                self._replica_set.members_changed()
                 self._take_news(output, now_ns)
         if self._came:
             # Whoever joins hears of everybody at once: places are chosen once for all of them.
             came, self._came = self._came, []
-            self._partners.look_at(*came)
+            self._replica_set.look_at(*came)
         if self._swim.name_lost and not self._port.is_silent:
             self._fall_silent(now_ns)
 
@@ -108,7 +108,7 @@ class MembershipChanges:
             case swim_events.MemberFailed(name=name):
                 self._outbox.report("gateway-failed", gateway=name)
                 self._clients.gateway_lost(name, now_ns=now_ns)
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
                 if self._trust.is_distrusted:
                     self._stand_down(name, now_ns)
                 else:
@@ -116,7 +116,7 @@ class MembershipChanges:
             case swim_events.MemberLeft(name=name):
                 self._outbox.report("gateway-left", gateway=name)
                 self._clients.gateway_lost(name, now_ns=now_ns)
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
                 if self._trust.is_distrusted:
                     self._stand_down(name, now_ns)
                 else:
@@ -125,16 +125,16 @@ class MembershipChanges:
                 self._port.supersede_boot(name, old_boot)
                 self._outbox.report("gateway-restarted", gateway=name)
                 self._clients.gateway_restarted(name, boot, live=self._swim.live_count, now_ns=now_ns)
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
             case swim_events.MetadataChanged(name=name):
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
             case swim_events.MemberHalfDead(name=name, closed=closed):
                 ways = ", ".join(way.text for way in closed)
                 self._outbox.report("gateway-half-dead", gateway=name, detail=f"blocked: {ways}")
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
             case swim_events.MemberWhole(name=name):
                 self._outbox.report("gateway-whole", gateway=name)
-                self._partners.look_at(name)
+                self._replica_set.look_at(name)
             case swim_events.UpdatesRefused(sender=name, count=count):
                 self._outbox.report("updates-refused", gateway=name, count=max(count, 1))
             case swim_events.CoordinateRefused(sender=name, reason=reason):
@@ -175,7 +175,7 @@ class MembershipChanges:
         for name in self._swim.members:
             self._clients.gateway_lost(name, now_ns=now_ns)
         self._port.fall_silent()
-        self._partners.choose()
+        self._replica_set.choose()
 
     def _gateway_alive(self, name: GatewayName, now_ns: int) -> None:
         self._clients.gateway_alive(name, now_ns=now_ns)

@@ -9,11 +9,11 @@ from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.parts import Parts
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayInstance
 
 
 def route_message(
-    parts: Parts, sender: Holder, message: StateMessage, *, is_draining: bool, now_ns: int
+    parts: Parts, sender: GatewayInstance, message: StateMessage, *, is_draining: bool, now_ns: int
 ) -> None:
     """Pass one message to the parts that it concerns. A draining gateway declines offered clients."""
     if parts.adoption.is_settling:

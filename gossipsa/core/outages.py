@@ -13,7 +13,7 @@ from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import ClientCourse, TakeoverAccount, TakeoverMoment, Unserved, UnservedClient
 
@@ -134,14 +134,14 @@ def find_unserved(
     held: list[ClientId] = []
     moving: list[ClientId] = []
 
-    def is_there(holder: Holder) -> bool:
+    def is_there(holder: GatewayInstance) -> bool:
         return mesh.is_live(holder.gateway) and mesh.holder(holder.gateway) == holder
 
     for client, state in tuple(takeovers):
         yield None
         kept = store.peek(client)
         # If the owner is alive, this is a switchover, and the owner still serves the client.
-        if kept is None or is_there(Holder(kept.owner, kept.epoch.boot)):
+        if kept is None or is_there(GatewayInstance(kept.owner, kept.epoch.boot)):
             continue
         is_held = state is State.HELD
         (held if is_held else moving).append(client)

@@ -11,7 +11,7 @@ from functools import partial
 from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
 from gossipsa.core.parts import Parts
 from gossipsa.core.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance
 
 _REKEYS = (RekeyChild, RekeyIkeSa, RekeyUnknownChildren)
 
@@ -205,7 +205,7 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
     addresses.finish(now_ns=now_ns)
 
 
-def _reclaim(p: Parts, rival: Holder, client: ClientId, now_ns: int) -> None:
+def _reclaim(p: Parts, rival: GatewayInstance, client: ClientId, now_ns: int) -> None:
     p.reclaim.left_to_us(client, rival, now_ns=now_ns)
 
 

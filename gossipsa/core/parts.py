@@ -39,8 +39,8 @@ from gossipsa.core.failover.stray_clients import StrayClients
 from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replication.audit import Audited, Auditor
 from gossipsa.core.replication.audits import Audits
@@ -53,7 +53,7 @@ from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.tickets.tickets import Tickets
 from gossipsa.core.timers import Backlog
-from gossipsa.identifiers import ClientId, Holder, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
 from gossipsa.wire.keyring import Keyring
 
 
@@ -63,10 +63,10 @@ class Parts:
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         settings: GatewaySettings,
         keyring: Keyring,
-        peers: Peers,
+        peers: Members,
         ledger: LaneLedger,
         store: RecordStore,
         replicator: Replicator,
@@ -74,7 +74,7 @@ class Parts:
         outbox: Outbox,
         random: Random,
         entropy: Callable[[int], bytes],
-        called_owners: tuple[Holder, ...],
+        called_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.members = peers
         self.store = store
@@ -242,5 +242,5 @@ class Parts:
         """Return True if this gateway has begun to take the client over."""
         return self.coordinator.state_of(client) is not None
 
-    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...], int]]:
+    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
         return self.coordinator.awaited()

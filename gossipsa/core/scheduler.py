@@ -14,7 +14,7 @@ from typing import Protocol
 
 import msgspec
 
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 
 
 class Step(IntEnum):
@@ -78,10 +78,10 @@ class ChangedMember(msgspec.Struct, frozen=True):
     """Set for RESTARTED."""
 
     @property
-    def instance(self) -> Holder:
+    def instance(self) -> GatewayInstance:
         """The new instance of a restarted gateway."""
         assert self.boot is not None
-        return Holder(self.name, self.boot)
+        return GatewayInstance(self.name, self.boot)
 
 
 class StepHandler(Protocol):

@@ -16,7 +16,7 @@ from gossipsa.config_table import parse_endpoint
 from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.key_files import (
     identity_text,
     read_identities,
@@ -82,7 +82,7 @@ def read_members(directory: Path) -> tuple[Endpoint, ...]:
     return _read_list(directory / MEMBERS_FILE, parse_endpoint, REMEMBERED_MAX)
 
 
-def read_called_owners(directory: Path) -> tuple[Holder, ...]:
+def read_called_owners(directory: Path) -> tuple[GatewayInstance, ...]:
     """Whose clients an earlier boot told to come; a list that cannot be read is left out."""
     return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
 
@@ -116,7 +116,7 @@ def write_members(directory: Path, endpoints: Iterable[Endpoint]) -> None:
     _put(directory / MEMBERS_FILE, "".join(f"{endpoint}\n" for endpoint in endpoints).encode())
 
 
-def write_called_owners(directory: Path, owners: Iterable[Holder]) -> None:
+def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:
     """Keeps whose clients were told to come. Raises OSError; then what was kept before is still there."""
     lines = [f"{owner.boot.hex()} {owner.gateway}\n" for owner in owners]
     _put(directory / CALLED_FILE, "".join(lines).encode())
@@ -170,9 +170,9 @@ def _read_list(file: Path, parse: Callable[[str], Item], items_max: int) -> tupl
         return ()
 
 
-def _parse_holder(line: str) -> Holder:
+def _parse_holder(line: str) -> GatewayInstance:
     """Raises ValueError."""
     boot, _, name = line.partition(" ")
     if not name or len(boot) != 2 * BOOT_ID_BYTES:
         raise ValueError(f"{line[:80]!r} is not an instance ID followed by a gateway name")
-    return Holder(GatewayName(name), BootId(bytes.fromhex(boot)))
+    return GatewayInstance(GatewayName(name), BootId(bytes.fromhex(boot)))

@@ -17,7 +17,7 @@ from collections.abc import Callable
 import msgspec
 
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from gossipsa.wire.channel import Channel, SealError
 from gossipsa.wire.conversation import (
     HEADER_BYTES,
@@ -87,7 +87,7 @@ class Outgoing(msgspec.Struct, frozen=True):
 class Opened(msgspec.Struct, frozen=True):
     """A decrypted payload, with the authenticated gateway instance that sent it."""
 
-    sender: Holder
+    sender: GatewayInstance
     payload: bytes
 
 
@@ -331,7 +331,7 @@ class Sessions:
                 out = self._confirm(conversation, session, channel)
         if not payload:
             return None, out
-        return Opened(Holder(conversation.name, session.boot), payload), out
+        return Opened(GatewayInstance(conversation.name, session.boot), payload), out
 
     def _add(self, conversation: Conversation, session: Session, now_ns: int) -> None:
         """Add a session, and drop expired and surplus ones.

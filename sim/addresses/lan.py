@@ -26,7 +26,7 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings, GatewaySettings, TakeoverSettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.swim.settings import LAN
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 
 MS = 1_000_000
 S = 1_000 * MS
@@ -95,8 +95,8 @@ class Host:
     def level(self, name: GatewayName) -> int:
         return 2
 
-    def holder(self, name: GatewayName) -> Holder | None:
-        return Holder(name, self.lan.hosts[name].boot) if name in self.seen else None
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
+        return GatewayInstance(name, self.lan.hosts[name].boot) if name in self.seen else None
 
     def place_together(self, takers: object) -> None:
         """Copies are of no concern here."""
@@ -121,7 +121,7 @@ class Host:
         self.seen = {}
         self.outbox = Outbox()
         self.core = ServiceAddresses(
-            me=Holder(self.name, self.boot),
+            me=GatewayInstance(self.name, self.boot),
             settings=GatewaySettings(
                 ike_addresses=(self.fixed,),
                 mesh_endpoint=Endpoint(self.fixed, 7946),
@@ -254,7 +254,7 @@ class Lan:
         """Over the mesh."""
         if self.loss and self.random.random() < self.loss:
             return
-        there, boot = self.hosts[to], Holder(sender.name, sender.boot)
+        there, boot = self.hosts[to], GatewayInstance(sender.name, sender.boot)
 
         def arrive() -> None:
             if self.connected(sender, there) and boot.boot == sender.boot:

@@ -28,7 +28,7 @@ from gossipsa.daemon.state_files import (
 )
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from tests.authorities import AUTHORITY, NOW_S, TRUST
@@ -36,8 +36,8 @@ from tests.authorities import AUTHORITY, NOW_S, TRUST
 NEWER = revoke(TRUST, AUTHORITY, names=("x",), now_s=NOW_S)
 MEMBERS = (Endpoint(IPv4Address("192.0.2.1"), 1), Endpoint(IPv4Address("192.0.2.2"), 2))
 OWNERS = (
-    Holder(GatewayName("alpha"), BootId(bytes(range(16)))),
-    Holder(GatewayName("site 2, zürich"), BootId(bytes(16))),
+    GatewayInstance(GatewayName("alpha"), BootId(bytes(range(16)))),
+    GatewayInstance(GatewayName("site 2, zürich"), BootId(bytes(16))),
 )
 
 

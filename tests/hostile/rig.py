@@ -34,7 +34,7 @@ from gossipsa.core.swim.messages import (
     Update,
 )
 from gossipsa.core.swim.settings import LAN
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import Identity
 from gossipsa.wire.keyring import Keyring
@@ -79,8 +79,8 @@ class Other:
         )
 
     @property
-    def holder(self) -> Holder:
-        return Holder(self.name, self.boot)
+    def holder(self) -> GatewayInstance:
+        return GatewayInstance(self.name, self.boot)
 
     def gossip(self, *messages: Message, updates: tuple[Update, ...] = ()) -> Gossip:
         return Gossip(packet=SwimPacket(boot=self.boot, messages=messages, updates=updates))

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from gossipsa.core.model.record import PART_BYTES_MAX, ClientRecord
-from gossipsa.identifiers import BootId, GatewayName, Holder, Secret
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, Secret
 from gossipsa.ipsec.security_association import (
     ADDRESSES_MAX,
     IDENTITY_BYTES_MAX,
@@ -55,7 +55,7 @@ def test_containers_of_a_core_are_found_however_deep_they_lie() -> None:
 
 
 def usual() -> ClientRecord:
-    return make_record(Holder(GatewayName("a"), BootId(bytes(16))), 1)
+    return make_record(GatewayInstance(GatewayName("a"), BootId(bytes(16))), 1)
 
 
 def with_large_ike_sas() -> ClientRecord:

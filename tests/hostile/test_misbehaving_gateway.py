@@ -32,8 +32,8 @@ from gossipsa.identifiers import (
     ClientId,
     Endpoint,
     Epoch,
+    GatewayInstance,
     GatewayName,
-    Holder,
 )
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
 from gossipsa.wire.sessions import Channel
@@ -79,7 +79,7 @@ def client_of(number: int) -> ClientId:
     return ClientId(number.to_bytes(16, "big"))
 
 
-def make_record(owner: Holder, number: int, *, epoch: Epoch | None = None) -> ClientRecord:
+def make_record(owner: GatewayInstance, number: int, *, epoch: Epoch | None = None) -> ClientRecord:
     state = make_client_state(Random(number))
     return ClientRecord(
         client=client_of(number),
@@ -90,7 +90,7 @@ def make_record(owner: Holder, number: int, *, epoch: Epoch | None = None) -> Cl
         keys=tuple(
             KeyNumbers(outbound_spi=child.outbound_spi, creator=owner, ceiling=1) for child in state.children
         ),
-        replicas=(Holder(OWN, OWN_BOOT),),
+        replicas=(GatewayInstance(OWN, OWN_BOOT),),
     )
 
 
@@ -304,7 +304,7 @@ def test_records_returned_unasked_stay_within_their_bound(
     rig: Rig, evil: Other, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(recall, "RETURNED_MAX", 500)
-    own = Holder(OWN, BootId(bytes(16)))
+    own = GatewayInstance(OWN, BootId(bytes(16)))
     for start in range(0, 2_000, 50):
         records = tuple(make_record(own, start + number) for number in range(50))
         rig.say(evil, replication.ReturnRecords(records=records, last=start % 100 == 0))

@@ -27,7 +27,7 @@ from gossipsa.daemon.state_files import (
     write_members,
     write_trust_list,
 )
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.key_files import (
     read_gateway_keys,
     read_identities,
@@ -90,7 +90,7 @@ def test_what_a_gateway_of_the_first_release_kept_is_there_after_an_upgrade(stor
         Endpoint(ip_address("192.0.2.1"), 7946),
         Endpoint(ip_address("2001:db8::1"), 7946),
     )
-    assert read_called_owners(state) == (Holder(GatewayName("rome 2"), BootId(bytes(range(16)))),)
+    assert read_called_owners(state) == (GatewayInstance(GatewayName("rome 2"), BootId(bytes(range(16)))),)
     assert is_drained(state)
 
 

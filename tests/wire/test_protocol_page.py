@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 import msgspec
 
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayInstance
 from gossipsa.wire import noise
 from gossipsa.wire.channel import Channel
 from gossipsa.wire.key_pair import KeyPair
@@ -40,7 +40,7 @@ def test_whoever_follows_the_page_is_understood() -> None:
     for kind, nonce in ((3, 1), (4, 1 << 63 | 1)):
         header = bytes([2, kind]) + their_index + (1).to_bytes(8, "big")
         opened, confirmation = b.open(header + noise.seal(sending, nonce, b"payload"), now_ns=0)
-        assert opened == Opened(Holder(A, boot), b"payload")
+        assert opened == Opened(GatewayInstance(A, boot), b"payload")
         for confirmed in confirmation:
             assert confirmed.data[:18] == b"\x02\x03" + index + (1).to_bytes(8, "big")
             assert noise.open_sealed(receiving, 1, confirmed.data[18:]) == b""

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from gossipsa.wire.authority import first_trust_list
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys
@@ -115,7 +115,7 @@ def test_payloads_arrive_as_sent_from_the_boot_that_sent_them(
 ) -> None:
     pair = {A: make_sessions(A), B: make_sessions(B)}
     for name, payload in payloads:
-        assert deliver(pair, name, payload) == [Opened(Holder(name, BootId(bytes(16))), payload)]
+        assert deliver(pair, name, payload) == [Opened(GatewayInstance(name, BootId(bytes(16))), payload)]
 
 
 def test_first_message_waits_for_the_handshake_and_then_arrives(pair: dict[GatewayName, Sessions]) -> None:
@@ -191,9 +191,9 @@ def test_session_is_renewed_before_it_expires(pair: dict[GatewayName, Sessions])
 def test_restarted_peer_is_greeted_again_and_known_by_its_new_boot(pair: dict[GatewayName, Sessions]) -> None:
     established(pair)
     pair[B] = make_sessions(B, boot=1)
-    assert deliver(pair, B, b"back", now_ns=5) == [Opened(Holder(B, BootId(b"\x01" * 16)), b"back")]
+    assert deliver(pair, B, b"back", now_ns=5) == [Opened(GatewayInstance(B, BootId(b"\x01" * 16)), b"back")]
     assert pair[A].boot_of(B, now_ns=5) == b"\x01" * 16
-    assert deliver(pair, A, b"hello", now_ns=6) == [Opened(Holder(A, BootId(bytes(16))), b"hello")]
+    assert deliver(pair, A, b"hello", now_ns=6) == [Opened(GatewayInstance(A, BootId(bytes(16))), b"hello")]
 
 
 def test_what_is_said_after_news_of_a_restart_reaches_the_new_boot(pair: dict[GatewayName, Sessions]) -> None:
@@ -407,7 +407,7 @@ def test_gateway_with_new_keys_is_greeted_under_them_and_the_old_session_is_gone
     newer = identity_of(B, keys=new, not_before_s=NOW_S - DAY_S + 1)
     assert keyring.admit(B, encode(newer))
     pair[B] = make_sessions(B, boot=1, keys=new)
-    assert deliver(pair, A, b"anew", now_ns=2) == [Opened(Holder(A, BootId(bytes(16))), b"anew")]
+    assert deliver(pair, A, b"anew", now_ns=2) == [Opened(GatewayInstance(A, BootId(bytes(16))), b"anew")]
 
 
 def test_hello_is_repeated_at_once_when_it_can_be_understood(pair: dict[GatewayName, Sessions]) -> None:

@@ -11,7 +11,7 @@ from gossipsa.core.addresses.served_clients import Copies
 from gossipsa.core.addresses.states import State
 from gossipsa.core.failover.unused_routes import SETTLING_NS
 from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, Reason, TellAddresses
-from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _S = 1_000_000_000
 _ANSWER_NS = _S // 2
@@ -54,7 +54,7 @@ class Advertisements(Part):
     def place_copies(self) -> None:
         """The clients of an address have their copies where it would go, and all in the same order;
         or where it has gone from here."""
-        places: dict[IpAddress, tuple[Holder, ...]] = {}
+        places: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
         for known in self._known:
             if known.state is State.HELD:
                 names = self._takers.order(known.address)

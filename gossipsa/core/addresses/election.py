@@ -17,7 +17,7 @@ from gossipsa.core.failover.dead_gateways import IkeLiveness, IkeVerdict
 from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, Reason
 from gossipsa.core.model.effects import TakeAddress
 from gossipsa.core.timers import Timers, earliest
-from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
 
 _WITNESSES = 2
 _QUESTIONS_A_VETO = 3
@@ -173,7 +173,7 @@ class Election(Part):
         longest_ns = max(map(self._peers.round_trip_ns, known.asked))
         self._timers.set(known.address, now_ns + 2 * longest_ns + self._takeover.claim_wait_ns)
 
-    def hear_question(self, sender: Holder, question: AskForAddress, now_ns: int) -> None:
+    def hear_question(self, sender: GatewayInstance, question: AskForAddress, now_ns: int) -> None:
         known = self._known.meet(question.address)
         # A witness may have told us of this very epoch before its question came.
         is_higher = question.epoch >= known.highest
@@ -217,7 +217,7 @@ class Election(Part):
         answer = AnswerForAddress(address=known.address, epoch=epoch, verdict=verdict, known=known.highest)
         self._outbox.send(to, answer)
 
-    def hear_answer(self, sender: Holder, answer: AnswerForAddress, now_ns: int) -> None:
+    def hear_answer(self, sender: GatewayInstance, answer: AnswerForAddress, now_ns: int) -> None:
         known = self._known.get(answer.address)
         if known is None or known.epoch != answer.epoch:
             return

@@ -7,19 +7,19 @@ import msgspec
 from gossipsa.core.addresses.served_clients import ServedClients
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.table import AddressTable
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayInstance
 
 
 class Shared(msgspec.Struct, frozen=True, kw_only=True):
     """What there is once a gateway."""
 
-    me: Holder
+    me: GatewayInstance
     settings: GatewaySettings
     known: AddressTable
-    peers: Peers
+    peers: Members
     """The other gateways."""
     takers: Standbys
     """What they say that they can hold."""

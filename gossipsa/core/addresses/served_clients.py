@@ -8,9 +8,9 @@ from typing import Protocol
 
 import msgspec
 
-from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.members import Members
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
 _COUNT_NS = 2_000_000_000
 """Whoever watches the status asks more often than that."""
@@ -24,14 +24,14 @@ class Copies(Protocol):
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """Those that speak to an address."""
 
-    def place_together(self, takers: Mapping[IpAddress, tuple[Holder, ...]]) -> None:
+    def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
         """The first copies of the clients of each address belong to its takers, in their order."""
 
     def is_released(self, client: ClientId) -> bool:
         """True for one that was left to its replicas, as long as nobody is known to have it."""
 
 
-Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[Holder, ...], int]]]
+Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[GatewayInstance, ...], int]]]
 """Clients that are yet to be taken over here: to which address they speak, their replicas, and how many."""
 
 
@@ -47,7 +47,7 @@ class Count(msgspec.Struct):
 class ServedClients:
     """Asks the records of our clients."""
 
-    def __init__(self, copies: Copies, *, awaited: Awaited, peers: Peers) -> None:
+    def __init__(self, copies: Copies, *, awaited: Awaited, peers: Members) -> None:
         self._copies = copies
         self._awaited = awaited
         self._peers = peers

@@ -50,12 +50,12 @@ from gossipsa.core.model.inputs import (
     AddressRequested,
     AddressTaken,
 )
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.timers import Timers, earliest
-from gossipsa.identifiers import Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.status import AddressStatus
 
 _MS = 1_000_000
@@ -83,9 +83,9 @@ class ServiceAddresses(Part):
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         settings: GatewaySettings,
-        peers: Peers,
+        peers: Members,
         copies: Copies,
         awaited: Awaited,
         outbox: Outbox,
@@ -119,7 +119,7 @@ class ServiceAddresses(Part):
         )
         self._pending_releases = PendingReleases(shared)
         self._came: list[IpAddress] = []
-        self._regained: dict[IpAddress, Holder] = {}
+        self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_looked = False
         """True once the driver said what the host has."""
         self._has_ike_daemon = False
@@ -154,7 +154,7 @@ class ServiceAddresses(Part):
         came, self._came = tuple(self._came), []
         return came
 
-    def take_regained(self) -> dict[IpAddress, Holder]:
+    def take_regained(self) -> dict[IpAddress, GatewayInstance]:
         """Addresses that another gateway had, and that are ours since the last call. Clients that we own
         there may have obeyed it, or one before it that died, and drop what we send."""
         regained, self._regained = self._regained, {}
@@ -188,7 +188,9 @@ class ServiceAddresses(Part):
         self._has_ike_daemon = there
         self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
 
-    def clients_released(self, address: IpAddress, replicas: tuple[Holder, ...], *, now_ns: int) -> None:
+    def clients_released(
+        self, address: IpAddress, replicas: tuple[GatewayInstance, ...], *, now_ns: int
+    ) -> None:
         """Nothing here serves them, and replicas are to take them: that takes their address."""
         known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
         if known is not None and now_ns >= self._settled_ns:
@@ -259,7 +261,7 @@ class ServiceAddresses(Part):
         self._gateway_lost(name, now_ns)
         self._holder_well(name, now_ns)
 
-    def hear(self, sender: Holder, message: AddressMessage, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, message: AddressMessage, *, now_ns: int) -> None:
         """What another gateway says."""
         match message:
             case TellAddresses():
@@ -439,7 +441,7 @@ class ServiceAddresses(Part):
 
     # Who holds what
 
-    def _hear_claims(self, sender: Holder, message: TellAddresses, now_ns: int) -> None:
+    def _hear_claims(self, sender: GatewayInstance, message: TellAddresses, now_ns: int) -> None:
         name = sender.gateway
         self._takers.hear(name, message)
         told = {claim.address: claim for claim in message.held}
@@ -462,7 +464,7 @@ class ServiceAddresses(Part):
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
-    def _hear_that_it_was_given_up(self, sender: Holder, known: ServiceAddress, now_ns: int) -> None:
+    def _hear_that_it_was_given_up(self, sender: GatewayInstance, known: ServiceAddress, now_ns: int) -> None:
         if known.state is State.HELD:
             self._tell_neighbours_again(known)
         elif sender.gateway in (known.rival, known.passed_to):
@@ -472,7 +474,7 @@ class ServiceAddresses(Part):
         """They may have heard it last from another gateway, which has it no more."""
         self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
 
-    def _hear_claim(self, sender: Holder, claim: AddressClaim, now_ns: int) -> None:
+    def _hear_claim(self, sender: GatewayInstance, claim: AddressClaim, now_ns: int) -> None:
         name, known = sender.gateway, self._known.meet(claim.address)
         before = known.claims.get(name)
         known.claims[name] = claim
@@ -510,7 +512,7 @@ class ServiceAddresses(Part):
         """True if another gateway than this one has taken it meanwhile."""
         return known.state in OURS or any(other != name for other in known.claims)
 
-    def _hear_pass(self, sender: Holder, address: IpAddress, epoch: Epoch, now_ns: int) -> None:
+    def _hear_pass(self, sender: GatewayInstance, address: IpAddress, epoch: Epoch, now_ns: int) -> None:
         known = self._known.meet(address)
         if sender.gateway in known.claims:
             self._hear_that_it_left(known, sender.gateway, now_ns)

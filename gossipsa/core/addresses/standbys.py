@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from ipaddress import ip_network
 
 from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
-from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.replication.distance import Distances
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
@@ -21,7 +21,7 @@ from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 class Standbys:
     """What other gateways say that they can hold."""
 
-    def __init__(self, *, peers: Peers, settings: ReplicationSettings) -> None:
+    def __init__(self, *, peers: Members, settings: ReplicationSettings) -> None:
         self._peers = peers
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}

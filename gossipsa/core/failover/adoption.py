@@ -53,7 +53,7 @@ from gossipsa.core.model.replication_messages import (
 from gossipsa.core.model.sent_request import obeyed_later
 from gossipsa.core.replication.recall import Recall
 from gossipsa.core.replication.replicator import CREATOR_CEILING
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.wire.keyring import Keyring
 
@@ -104,14 +104,14 @@ class Adoption(Part):
         self._has_heard = False
         self._forsaken: dict[ClientId, None] = {}
         """Clients that nothing serves, here or elsewhere."""
-        self._callers: dict[Holder, tuple[ClientId, ...]] = {}
+        self._callers: dict[GatewayInstance, tuple[ClientId, ...]] = {}
         """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
-        self._callers_of_any: dict[Holder, None] = {}
+        self._callers_of_any: dict[GatewayInstance, None] = {}
         """Those of them that may have called whoever is yet to be found."""
         self._finding_until_ns = 0
         self._present_ids: dict[ClientId, ClientId] = {}
         """Of clients whose records came too late, by the ids of those."""
-        self._released_at: dict[IpAddress, tuple[Holder, ...]] = {}
+        self._released_at: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
 
     @property
     def has_started(self) -> bool:
@@ -178,7 +178,7 @@ class Adoption(Part):
         if self._recall.is_due(now_ns=now_ns):
             self._take_returned(self._recall)
 
-    def hear_return(self, sender: Holder, message: ReturnRecords, *, now_ns: int) -> None:
+    def hear_return(self, sender: GatewayInstance, message: ReturnRecords, *, now_ns: int) -> None:
         """Records of ours, from one that keeps them or took them over."""
         recall = self._recall
         assert recall is not None
@@ -230,11 +230,11 @@ class Adoption(Part):
         if not self._present:
             self._counters.clear()
 
-    def hear_of_calls(self, caller: Holder) -> None:
+    def hear_of_calls(self, caller: GatewayInstance) -> None:
         """An earlier boot of a gateway died before it could tell whom of our clients it had called."""
         self._callers[caller] = self._replicator.take_lost(caller)
 
-    def take_called(self, *, now_ns: int) -> Iterator[tuple[Holder, ClientId]]:
+    def take_called(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
         """Once it is known which clients are here: those to call back, unless they speak, as if each caller
         had left them to us. One that had no records of ours in our time called them before that: it may have
         been any of those that were found again."""
@@ -249,7 +249,7 @@ class Adoption(Part):
             for client in lost or found:
                 yield caller, client
 
-    def callers_of(self, case: Case, *, now_ns: int) -> tuple[Holder, ...]:
+    def callers_of(self, case: Case, *, now_ns: int) -> tuple[GatewayInstance, ...]:
         """The same of a client that is new to us: it may have been there before, and have no record."""
         return tuple(self._callers_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
@@ -281,7 +281,7 @@ class Adoption(Part):
             # mark: lost-client-released
             self._release([self._cases.disown(case, is_released=True)])
 
-    def take_released_at(self) -> dict[IpAddress, tuple[Holder, ...]]:
+    def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
         """To which addresses clients speak that were released since the last call, and who has copies."""
         released_at, self._released_at = self._released_at, {}
         return released_at

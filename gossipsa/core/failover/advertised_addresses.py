@@ -18,7 +18,7 @@ from typing import Protocol
 from gossipsa.core.failover.redirect import PathProber
 from gossipsa.core.model.ike_addresses import replace_by_family
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
@@ -65,7 +65,7 @@ class AdvertisedAddresses:
         *,
         me: GatewayName,
         own: tuple[IpAddress, ...],
-        peers: Peers,
+        peers: Members,
         places: Places | None = None,
         translated: tuple[IpAddress, ...] = (),
     ) -> None:

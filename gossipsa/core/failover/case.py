@@ -25,7 +25,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, SaCounters
 
@@ -46,8 +46,8 @@ class Rival(msgspec.Struct, frozen=True):
     and gave it another id. The two cannot live beside each other."""
 
     @property
-    def holder(self) -> Holder:
-        return Holder(self.gateway, self.epoch.boot)
+    def holder(self) -> GatewayInstance:
+        return GatewayInstance(self.gateway, self.epoch.boot)
 
 
 class Attempt(msgspec.Struct, eq=False):
@@ -216,7 +216,7 @@ class Attempt(msgspec.Struct, eq=False):
 class Handover(msgspec.Struct, eq=False):
     """A planned move, or a call back."""
 
-    target: Holder
+    target: GatewayInstance
     """To whom it is offered, or who has called it."""
     epoch: Epoch | None = None
     """As offered."""
@@ -243,11 +243,11 @@ class Handover(msgspec.Struct, eq=False):
     """Requests that wait until our IKE daemon is above their message IDs; None if it is."""
 
     @property
-    def other(self) -> Holder:
+    def other(self) -> GatewayInstance:
         """Who else may have the client."""
         return self.target if self.rival is None else self.rival.holder
 
-    def left_by(self, gateway: Holder) -> None:
+    def left_by(self, gateway: GatewayInstance) -> None:
         """Another gateway leaves the client to us: two must not leave it to each other."""
         if self.rival is not None and self.rival.holder == gateway:
             self.rival = None
@@ -319,7 +319,7 @@ class Whereabouts(msgspec.Struct, gc=False):
     """Other connections of its peer that its former gateway had when it fell silent."""
     taken: ClientRecord | None = None
     """The record as it was taken from its former owner, who may have SAs of it still."""
-    former: Holder | None = None
+    former: GatewayInstance | None = None
     """That owner, until it tells the last numbers of its kernel."""
     called_ns: int = 0
     """When it was last told to stay here."""
@@ -338,7 +338,11 @@ class Whereabouts(msgspec.Struct, gc=False):
 
     def taken_over(self, record: ClientRecord, now_ns: int) -> None:
         """The client has answered a redirect. `record` is its former owner's."""
-        self.taken, self.former, self.heard_ns = record, Holder(record.owner, record.epoch.boot), now_ns
+        self.taken, self.former, self.heard_ns = (
+            record,
+            GatewayInstance(record.owner, record.epoch.boot),
+            now_ns,
+        )
 
     def former_owner_reported(self) -> None:
         self.former = None
@@ -378,7 +382,7 @@ class Whereabouts(msgspec.Struct, gc=False):
 class ForeignRedirect(msgspec.Struct, frozen=True):
     """Another gateway, which took us for dead, has told the client to come."""
 
-    taker: Holder
+    taker: GatewayInstance
     next_message_id: int
     """That the client expects of its gateway, as far as the taker knew."""
     ended_ns: int = 0

@@ -28,7 +28,7 @@ from gossipsa.core.model.failover_messages import (
 )
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords
-from gossipsa.identifiers import Epoch, GatewayName, Holder
+from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName
 
 _ANSWER_MAX_NS = 500_000_000
 """Whoever takes longer is not reached by us, or is found dead soon."""
@@ -83,7 +83,7 @@ class Claims(Part):
             names = tuple(holder.gateway for holder in record.replicas if self._peers.is_live(holder.gateway))
         return {name: None for name in names if name != self._me.gateway}
 
-    def hear_answers(self, sender: Holder, message: AnswerClaims, *, now_ns: int) -> None:
+    def hear_answers(self, sender: GatewayInstance, message: AnswerClaims, *, now_ns: int) -> None:
         self._hear_at_work(sender.gateway, now_ns)
         for answer in message.answers:
             case = self._cases.being_taken(answer.client)
@@ -134,7 +134,7 @@ class Claims(Part):
 
     # Those of others
 
-    def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
+    def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Another taker is told which of these clients it may have."""
         self._hear_at_work(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         answers = []
@@ -146,7 +146,7 @@ class Claims(Part):
         self._outbox.send(sender.gateway, AnswerClaims(answers=tuple(answers)))
         self._tell_of_releases(sender, message)
 
-    def hear_end(self, sender: Holder, message: EndClaims, *, now_ns: int) -> None:
+    def hear_end(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
         """These clients did not answer it."""
         for version in message.versions:
             self._numbers.claim_ended(version.client, version.epoch)
@@ -167,7 +167,7 @@ class Claims(Part):
         if not case.attempt.failure:
             self._cases.fire(case, Event.RIVAL_ENDED, now_ns=now_ns)
 
-    def _tell_of_releases(self, sender: Holder, message: Claim) -> None:
+    def _tell_of_releases(self, sender: GatewayInstance, message: Claim) -> None:
         """Whoever claims a client that we have released has heard of that. Another replica may not have, and
         refuse it for our sake."""
         released = tuple(
@@ -181,7 +181,7 @@ class Claims(Part):
                 self._outbox.send(holder.gateway, ReleaseRecords(versions=released))
 
     def _judge(
-        self, sender: Holder, claim: ClientClaim, owner: GatewayName, now_ns: int
+        self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int
     ) -> tuple[Verdict, Epoch]:
         """The verdict, and the highest epoch that we know.
 

@@ -31,7 +31,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.peer_index import PeerKeys, may_be_one, peer_keys
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance
 from gossipsa.ipsec.security_association import ClientState
 
 _INTERVAL_NS = 200_000_000
@@ -210,7 +210,7 @@ class Connections(Part):
         return False
 
     def _note_networks(self, record: ClientRecord) -> None:
-        owner = Holder(record.owner, record.epoch.boot)
+        owner = GatewayInstance(record.owner, record.epoch.boot)
         self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
 
     def _note(self, case: Case, others: tuple[ClientRecord, ...]) -> None:
@@ -242,7 +242,7 @@ class Connections(Part):
         return any(other.epoch.boot == record.epoch.boot for other in self._rivals_of(record))
 
     def _has_living_owner(self, record: ClientRecord) -> bool:
-        owner = Holder(record.owner, record.epoch.boot)
+        owner = GatewayInstance(record.owner, record.epoch.boot)
         return self._peers.holder(record.owner) == owner and self._peers.is_alive(record.owner)
 
     def _end(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:

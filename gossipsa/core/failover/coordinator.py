@@ -24,7 +24,7 @@ from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
@@ -46,7 +46,7 @@ class Coordinator(Part):
         shared: Shared,
         *,
         announcer: Announcer,
-        calls_client_of: Callable[[Holder], None],
+        calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
         awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
     ) -> None:
@@ -77,7 +77,7 @@ class Coordinator(Part):
             if self._cases.being_taken(client) is None:
                 yield client, State.WAITING
 
-    def awaited(self) -> Iterator[tuple[IpAddress, tuple[Holder, ...], int]]:
+    def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
         """To which address those speak, their replicas, and how many; but for who was called in vain."""
         begun = {case.client: case.attempt.held_until_ns is None for case in self._cases.takeovers()}
         clients = [client for client, is_untried in begun.items() if is_untried]
@@ -193,7 +193,7 @@ class Coordinator(Part):
         self.claims.rival_lost(name, now_ns=now_ns)
         self.claims.holder_lost(name, now_ns=now_ns)
 
-    def hear_end_of_claims(self, sender: Holder, message: EndClaims, *, now_ns: int) -> None:
+    def hear_end_of_claims(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
         """Who called a client of ours in vain has an old copy, of which we may know nothing."""
         self.claims.hear_end(sender, message, now_ns=now_ns)
         for version in message.versions:
@@ -230,7 +230,9 @@ class Coordinator(Part):
 
     # Clients that are given to us
 
-    def hear_release(self, sender: Holder, versions: tuple[RecordVersion, ...], *, now_ns: int) -> None:
+    def hear_release(
+        self, sender: GatewayInstance, versions: tuple[RecordVersion, ...], *, now_ns: int
+    ) -> None:
         """A gateway that started anew holds nothing of these clients: no verdict of death is needed."""
         # mark: leaving-starts-no-takeover
         if self._is_leaving:
@@ -261,7 +263,9 @@ class Coordinator(Part):
             self._dead_gateways.failed(owner)
             self.tick(now_ns=now_ns)
 
-    def hear_offers(self, sender: Holder, message: OfferClients, *, willing: bool, now_ns: int) -> None:
+    def hear_offers(
+        self, sender: GatewayInstance, message: OfferClients, *, willing: bool, now_ns: int
+    ) -> None:
         """A living owner wants clients moved to us, if we are willing."""
         for offer in message.offers:
             if offer.client in self._replicator:
@@ -272,7 +276,7 @@ class Coordinator(Part):
             outcome = OfferOutcome.ACCEPTED if accepted else OfferOutcome.REFUSED
             self._notices.tell_owner(sender.gateway, offer.client, offer.epoch, outcome)
 
-    def _accept(self, sender: Holder, offer: Offer, now_ns: int) -> bool:
+    def _accept(self, sender: GatewayInstance, offer: Offer, now_ns: int) -> bool:
         """Begins, or goes on with, a planned move; False if we lack what it needs."""
         case = self._cases.being_taken(offer.client)
         if case is not None:

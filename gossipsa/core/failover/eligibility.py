@@ -23,7 +23,7 @@ from gossipsa.core.model.replication_messages import EligibilityVerdict, TellVer
 from gossipsa.core.replication.counter_delivery import CounterDelivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
 
 _LOOKED_AT_AT_ONCE = 32
@@ -110,7 +110,7 @@ class Eligibility(Part):
         if client in self._store and IneligibleReason.of(reason) is not IneligibleReason.IN_USE:
             self._judge(client, reason)
 
-    def hear_acknowledgement(self, sender: Holder, number: int, *, now_ns: int) -> None:
+    def hear_acknowledgement(self, sender: GatewayInstance, number: int, *, now_ns: int) -> None:
         """An owner has noted what it was told."""
         delivery = self._deliveries.get(sender.gateway)
         if delivery is not None:

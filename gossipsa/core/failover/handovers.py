@@ -31,7 +31,7 @@ from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
 from gossipsa.core.model.replication_messages import in_parts
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 _MS = 1_000_000
 _OFFER_REPEAT_NS = 1_000 * _MS
@@ -81,7 +81,7 @@ class Handovers(Part):
         stayed_ns = case.whereabouts.stayed_ns
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 
-    def begin(self, client: ClientId, target: Holder, *, now_ns: int) -> bool:
+    def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
         """Wants an owned client moved, unless that is under way. False if it has yet to be served here."""
         case = self._cases.open(client)
         if case.state is State.OURS:
@@ -101,7 +101,7 @@ class Handovers(Part):
                 self._lose_target(case, now_ns)
         self._reclaim.taker_lost(name, now_ns=now_ns)
 
-    def hear_answers(self, sender: Holder, message: AnswerOffers, *, now_ns: int) -> None:
+    def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
         """Of a target to our offers; or of a gateway that has called a client which we did not offer."""
         for answer in message.answers:
             case = self._cases.open(answer.client)

@@ -25,7 +25,7 @@ from gossipsa.core.model.replication_messages import (
 )
 from gossipsa.core.model.sent_request import obeyed_later
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 
 class KeptRecords(Part):
@@ -48,7 +48,7 @@ class KeptRecords(Part):
         self._removals = removals
         self._connections = connections
 
-    def hear_put(self, sender: Holder, message: PutRecords, *, now_ns: int) -> None:
+    def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
         """Keeps what an owner puts here, and acknowledges it."""
         kept, stale = [], []
         refused = 0
@@ -80,7 +80,7 @@ class KeptRecords(Part):
             self._outbox.report("record-refused", gateway=sender.gateway, count=refused)
         self._answer(sender, kept, stale)
 
-    def hear_amendments(self, sender: Holder, message: AmendRecords) -> None:
+    def hear_amendments(self, sender: GatewayInstance, message: AmendRecords) -> None:
         """News of records that are here. Those that are not, or not so new, come again whole."""
         kept, stale = [], []
         for amended in message.amendments:
@@ -93,7 +93,7 @@ class KeptRecords(Part):
                 kept.append(RecordVersion.of(amended))
         self._answer(sender, kept, stale)
 
-    def hear_counters(self, sender: Holder, message: UpdateCounters) -> None:
+    def hear_counters(self, sender: GatewayInstance, message: UpdateCounters) -> None:
         """Sequence numbers of clients whose records are here."""
         stale = [
             Ownership.of(newer)
@@ -103,14 +103,16 @@ class KeptRecords(Part):
         self._outbox.send(sender.gateway, AcknowledgeCounters(number=message.number))
         self._answer(sender, (), stale)
 
-    def _answer(self, sender: Holder, kept: Sequence[RecordVersion], stale: Sequence[Ownership]) -> None:
+    def _answer(
+        self, sender: GatewayInstance, kept: Sequence[RecordVersion], stale: Sequence[Ownership]
+    ) -> None:
         """An owner hears what is kept here, and which of its clients are somebody else's."""
         if kept:
             self._outbox.send(sender.gateway, AcknowledgeRecords(versions=tuple(kept)))
         if stale:
             self._outbox.send(sender.gateway, AnnounceOwnership(ownerships=tuple(stale)))
 
-    def hear_drop(self, sender: Holder, message: DropRecords, *, now_ns: int) -> None:
+    def hear_drop(self, sender: GatewayInstance, message: DropRecords, *, now_ns: int) -> None:
         """The owner has the record elsewhere, or the client is gone."""
         for version in message.versions:
             record = self._store.peek(version.client)
@@ -128,13 +130,13 @@ class KeptRecords(Part):
             assert kept is not None
             self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
 
-    def hear_announcement(self, sender: Holder, message: AnnounceOwnership, *, now_ns: int) -> None:
+    def hear_announcement(self, sender: GatewayInstance, message: AnnounceOwnership, *, now_ns: int) -> None:
         """Somebody owns a client, by its own word or by a replica's."""
         obeyed = [ownership for ownership in message.ownerships if self._obey(sender, ownership, now_ns)]
         if obeyed:
             self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
 
-    def _keep(self, sender: Holder, copy: RecordCopy, now_ns: int) -> Ownership | None:
+    def _keep(self, sender: GatewayInstance, copy: RecordCopy, now_ns: int) -> Ownership | None:
         """Returns who owns the client, if that is somebody with a higher epoch, or whom it obeyed later."""
         record = copy.record
         known = self._store.peek(record.client)
@@ -155,7 +157,7 @@ class KeptRecords(Part):
             self._outbox.send(known_owner, AnnounceOwnership(ownerships=(Ownership.of(record),)))
         return None
 
-    def _obey(self, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
+    def _obey(self, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
         """True if the sender owns the client, for all that we know now."""
         if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
             # Nobody whom we could tell, or yield to.
@@ -187,7 +189,7 @@ class KeptRecords(Part):
         """Somebody believes that a client is another gateway's than our copy says."""
         self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
 
-    def _yields(self, case: Case, sender: Holder, ownership: Ownership, now_ns: int) -> bool:
+    def _yields(self, case: Case, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
         """True if a client of ours was given up to whom a gateway names as its owner."""
         rival = Rival(
             ownership.owner,

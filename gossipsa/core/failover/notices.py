@@ -12,8 +12,8 @@ from gossipsa.core.model.failover_messages import (
     OfferAnswer,
     OfferOutcome,
 )
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion, ReturnRecords, in_parts
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
@@ -22,7 +22,7 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 class Notices:
     """Claims, their ends, and what owners are told of their clients."""
 
-    def __init__(self, *, peers: Peers, outbox: Outbox) -> None:
+    def __init__(self, *, peers: Members, outbox: Outbox) -> None:
         self._peers = peers
         self._outbox = outbox
         self._claims: dict[tuple[GatewayName, GatewayName], list[ClientClaim]] = {}

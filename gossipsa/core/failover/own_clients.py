@@ -13,7 +13,7 @@ from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.model.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
 from gossipsa.core.model.failover_messages import Claim, CloseWindows
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 _FINDING_NS = 2_000_000_000
@@ -130,14 +130,14 @@ class OwnClients(Part):
             record = case.record
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
 
-    def hear_claim(self, sender: Holder, message: Claim, *, now_ns: int) -> None:
+    def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Somebody takes us for dead."""
         for claim in message.claims:
             case = self._cases.ours(claim.client)
             if case is not None:
                 self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
-    def hear_close_windows(self, sender: Holder, message: CloseWindows) -> None:
+    def hear_close_windows(self, sender: GatewayInstance, message: CloseWindows) -> None:
         """The last numbers of clients that are ours: from the former owner, which was not dead, or from a
         replica that had their service address for a while."""
         for update in message.updates:

@@ -10,22 +10,22 @@ import msgspec
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.notices import Notices
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.timers import Backlog
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayInstance
 
 
 class Shared(msgspec.Struct, frozen=True, kw_only=True):
     """The objects of which each gateway has exactly one."""
 
-    me: Holder
+    me: GatewayInstance
     settings: GatewaySettings
-    peers: Peers
+    peers: Members
     """The other gateways."""
     cases: Cases
     """What is known of each client, and being done about it."""

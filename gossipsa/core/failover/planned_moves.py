@@ -15,7 +15,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 _MS = 1_000_000
 _DRAIN_INTERVAL_NS = 200 * _MS
@@ -136,14 +136,14 @@ class PlannedMoves(Part):
         if nearest:
             self._replicator.invite(client, nearest[client[0] % len(nearest)])
 
-    def _next_taker(self, owned: OwnedRecord) -> Holder | None:
+    def _next_taker(self, owned: OwnedRecord) -> GatewayInstance | None:
         """The replica that would take over first if we died, of those that could with what they have."""
         takers = owned.takers()
         return next(
             (holder for holder in owned.record.replicas if holder in takers and self._is_fit(holder)), None
         )
 
-    def _is_fit(self, holder: Holder) -> bool:
+    def _is_fit(self, holder: GatewayInstance) -> bool:
         return self._peers.takes_clients(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
     def _return(self, now_ns: int) -> None:
@@ -173,7 +173,7 @@ class PlannedMoves(Part):
             if has_home and self._handovers.may_try(client, now_ns=now_ns):
                 self._returning.append(client)
 
-    def _home_of(self, record: ClientRecord, now_ns: int) -> Holder | None:
+    def _home_of(self, record: ClientRecord, now_ns: int) -> GatewayInstance | None:
         """The client's home, if that is another gateway and has been well for long enough, and the client
         does not return with its address."""
         name = record.home
@@ -198,7 +198,7 @@ class PlannedMoves(Part):
                     continue
             del self._wishes[client]
 
-    def _move(self, owned: OwnedRecord, to: Holder, now_ns: int) -> bool:
+    def _move(self, owned: OwnedRecord, to: GatewayInstance, now_ns: int) -> bool:
         """Begins with a client. False if the other gateway is to get a copy first, or refuses the client."""
         client = owned.record.client
         if to in owned.takers():

@@ -22,7 +22,7 @@ from itertools import count
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
 SHARED_MIN = 256
 """Fewer clients are with the nearest replica as soon as with several."""
@@ -53,7 +53,7 @@ class TakeoverPriority(Part):
         self._at_work_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
         """By owner and claimer, until when the next claim is expected."""
 
-    def sharing(self, replicas: tuple[Holder, ...], address: IpAddress) -> list[Holder]:
+    def sharing(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> list[GatewayInstance]:
         """Which of them may divide very many clients among themselves; nobody, if the address decides."""
         if self._advertised_addresses.is_address_here(address) is not None:
             return []
@@ -64,7 +64,7 @@ class TakeoverPriority(Part):
             or (self._is_there(holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
         ]
 
-    def wait_ns(self, replicas: tuple[Holder, ...], address: IpAddress) -> int:
+    def wait_ns(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> int:
         """How long to leave clients to nearer replicas; 0 if it is our turn.
 
         Args:
@@ -101,12 +101,12 @@ class TakeoverPriority(Part):
             now_ns + at_work_ns, self._at_work_until_ns.get((owner, by), 0)
         )
 
-    def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[Holder, ...]) -> int:
+    def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[GatewayInstance, ...]) -> int:
         """How long replicas before us are likely to be at the clients of a dead gateway; 0 if none is."""
         nearer = self._nearer(replicas)
         return max((self._at_work_until_ns.get((owner, holder.gateway), 0) for holder in nearer), default=0)
 
-    def _nearer(self, replicas: tuple[Holder, ...]) -> list[Holder]:
+    def _nearer(self, replicas: tuple[GatewayInstance, ...]) -> list[GatewayInstance]:
         nearer = []
         for holder in replicas:
             if holder == self._me:
@@ -115,7 +115,7 @@ class TakeoverPriority(Part):
                 nearer.append(holder)
         return nearer
 
-    def _is_there(self, holder: Holder) -> bool:
+    def _is_there(self, holder: GatewayInstance) -> bool:
         return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
 
@@ -129,7 +129,7 @@ class _Line:
 
     __slots__ = ("clients", "due_ns", "replicas")
 
-    def __init__(self, due_ns: int, replicas: tuple[Holder, ...] = ()) -> None:
+    def __init__(self, due_ns: int, replicas: tuple[GatewayInstance, ...] = ()) -> None:
         self.due_ns = due_ns
         self.replicas = replicas
         """In whose order they are taken, if some of those come before us."""

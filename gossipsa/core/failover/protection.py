@@ -14,7 +14,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import EligibilityVerdict
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.nat_detection import NatCondition
 
 _BEHIND_NAT = IneligibleReason.BEHIND_NAT.because(
@@ -72,7 +72,7 @@ class OwnerChecks:
         return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
 
     @staticmethod
-    def hear_verdict(owned: OwnedRecord | None, sender: Holder, verdict: EligibilityVerdict) -> None:
+    def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:
         """Note whether a replica has checked its copy of an own client."""
         if owned is not None and owned.record.epoch == verdict.epoch and sender in owned.copies:
             owned.copies[sender].is_unchecked = verdict.is_unchecked

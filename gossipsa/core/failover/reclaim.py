@@ -27,7 +27,7 @@ from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _UNTAKEN_MAX = 8
 """A client that has yet to take more requests is called by no further ones."""
@@ -62,7 +62,7 @@ class Reclaim(Part):
 
     # Who is called back
 
-    def hear_of_call(self, case: Case, sender: Holder, answer: OfferAnswer, *, now_ns: int) -> None:
+    def hear_of_call(self, case: Case, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int) -> None:
         """Word of a gateway that takes over, or took over, a client which we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
             case.note_open_call(ForeignRedirect(sender, answer.next_message_id))
@@ -77,7 +77,13 @@ class Reclaim(Part):
             )
 
     def left_to_us(
-        self, client: ClientId, by: Holder, *, next_message_id: int = 0, was_told: bool = True, now_ns: int
+        self,
+        client: ClientId,
+        by: GatewayInstance,
+        *,
+        next_message_id: int = 0,
+        was_told: bool = True,
+        now_ns: int,
     ) -> None:
         """A client may have obeyed a gateway that does not serve it: see `ForeignRedirect`."""
         case = self._cases.open(client)
@@ -95,12 +101,12 @@ class Reclaim(Part):
             if call is not None and call.taker.gateway == name:
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
 
-    def gateway_restarted(self, gateway: Holder, *, now_ns: int) -> None:
+    def gateway_restarted(self, gateway: GatewayInstance, *, now_ns: int) -> None:
         """Its earlier boot may have called back clients that were taken from it, and died before anybody
         heard of that. Those are called that leave our IKE daemon without an answer."""
         self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
 
-    def _call_if_asked(self, former: Holder, client: ClientId, now_ns: int) -> None:
+    def _call_if_asked(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
         case = self._cases.ours(client)
         # mark: former-owner-may-have-reclaimed
         if case is not None and case.is_asked and former.gateway in case.record.former_owners:

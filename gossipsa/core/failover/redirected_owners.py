@@ -12,7 +12,7 @@ from __future__ import annotations
 from gossipsa.core.model.effects import RememberCalledOwners
 from gossipsa.core.model.failover_messages import TellOfCalls
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import GatewayInstance, GatewayName
 
 CALLED_OWNERS_MAX = 256
 _CALLING_BACK_NS = 10_000_000_000
@@ -29,23 +29,23 @@ class RedirectedOwners:
         earlier: those that an earlier boot of ours left behind.
     """
 
-    def __init__(self, *, outbox: Outbox, earlier: tuple[Holder, ...]) -> None:
+    def __init__(self, *, outbox: Outbox, earlier: tuple[GatewayInstance, ...]) -> None:
         self._outbox = outbox
         self._earlier = dict.fromkeys(earlier[:CALLED_OWNERS_MAX])
-        self._ours: dict[Holder, None] = {}
+        self._ours: dict[GatewayInstance, None] = {}
         self._alive_ns: dict[GatewayName, int] = {}
         """Since when those of `_ours` live that are being told."""
         self._told_ns: dict[GatewayName, int] = {}
         self._to_tell_again: dict[GatewayName, None] = {}
 
-    def add(self, owner: Holder) -> None:
+    def add(self, owner: GatewayInstance) -> None:
         """One of its clients is about to be called."""
         self._alive_ns.pop(owner.gateway, None)
         if owner not in self._ours:
             self._ours[owner] = None
             self._remember()
 
-    def hear(self, sender: Holder, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, *, now_ns: int) -> None:
         """A gateway speaks to us, and will hear us: it learns what an earlier boot could not tell."""
         for told in [each for each, since_ns in self._alive_ns.items() if now_ns - since_ns >= _TELLING_NS]:
             self._forget_ours(told)

@@ -14,7 +14,7 @@ from gossipsa.core.model.replication_messages import ReturnRecords, in_parts
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.recall import RETURNED_UNASKED_MIN
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 
 _RETURN_RECORDS_MAX = 64
 _RETURNED_AT_ONCE = 256
@@ -41,12 +41,12 @@ class Returns(Part):
         if records:
             self._return(name, records, following=shard)
 
-    def hear_recall(self, sender: Holder, shard: int) -> None:
+    def hear_recall(self, sender: GatewayInstance, shard: int) -> None:
         """An owner that started anew asks for its records, from a shard on."""
         records, following = self._part_for(sender, shard)
         self._return(sender.gateway, records, following=following)
 
-    def _part_for(self, owner: Holder, shard: int) -> tuple[list[ClientRecord], int]:
+    def _part_for(self, owner: GatewayInstance, shard: int) -> tuple[list[ClientRecord], int]:
         """What is here, from a shard on, of clients that a gateway may serve: they are its own, or were.
 
         Returns:
@@ -71,7 +71,7 @@ class Returns(Part):
         for part in parts:
             self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
 
-    def _kept_for(self, owner: Holder, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
+    def _kept_for(self, owner: GatewayInstance, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
         """Its records here, but for those of its present boot: those it has itself. Nor those of
         takeovers that have touched the client."""
         for client in clients:

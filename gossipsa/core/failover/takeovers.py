@@ -21,7 +21,7 @@ from gossipsa.core.model.effects import RemoveClient, RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
 
 _BEGUN_AT_ONCE = 16
@@ -46,7 +46,7 @@ class Takeovers(Part):
         *,
         turns: TakeoverPriority,
         numbers: TakerNumbers,
-        calls_client_of: Callable[[Holder], None],
+        calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
     ) -> None:
         super().__init__(shared)
@@ -275,7 +275,7 @@ class Takeovers(Part):
         attempt.redirect_began(now_ns)
         self._calling[case.client] = now_ns
         if not attempt.consented and attempt.owner != self._me.gateway:
-            self._calls_client_of(Holder(attempt.owner, attempt.base.boot))
+            self._calls_client_of(GatewayInstance(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
         self._send_redirect(case, now_ns)
 

@@ -12,7 +12,7 @@ from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.core.model.effects import OpenStream, RememberMembers
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.member import Place
-from gossipsa.identifiers import Endpoint, GatewayName, Holder
+from gossipsa.identifiers import Endpoint, GatewayInstance, GatewayName
 
 _REMEMBER_INTERVAL_NS = 10_000_000_000
 _REMEMBER_FIRST_NS = 1_000_000_000
@@ -31,7 +31,7 @@ class Contacts:
         self._seeds = frozenset(seeds)
         self._introduced: dict[GatewayName, Endpoint] = {}
         # By authenticated datagrams: which boot spoke last, and from where.
-        self._heard: dict[GatewayName, tuple[Holder, Endpoint]] = {}
+        self._heard: dict[GatewayName, tuple[GatewayInstance, Endpoint]] = {}
         self._opened: dict[GatewayName, Endpoint] = {}
         self._kept = self.remembered
         self._remember_ns: int | None = None
@@ -49,11 +49,11 @@ class Contacts:
         """An identity was shown from there, by whomever."""
         self._introduced[name] = source
 
-    def heard(self, sender: Holder, source: Endpoint) -> None:
+    def heard(self, sender: GatewayInstance, source: Endpoint) -> None:
         """A sealed datagram of this boot came from there."""
         self._heard[sender.gateway] = (sender, source)
 
-    def heard_over_stream(self, sender: Holder) -> None:
+    def heard_over_stream(self, sender: GatewayInstance) -> None:
         """A sealed frame of this boot came. It tells no place: that is where its identity was shown."""
         known, place = self._heard.get(sender.gateway), self._introduced.get(sender.gateway)
         if place is not None and (known is None or known[0].boot != sender.boot):

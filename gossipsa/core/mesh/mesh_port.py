@@ -14,7 +14,7 @@ from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import CloseStream, SendDatagram, SendFrame
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.swim import Swim
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.wire.channel import UNEXPECTED_WELCOME
 from gossipsa.wire.codec import MessageDecodeError, encode
 from gossipsa.wire.handshake import is_handshake, is_hello
@@ -66,7 +66,9 @@ class MeshPort:
         self._introductions.stop()
         self._is_silent = True
 
-    def hear(self, data: bytes, source: Endpoint | None, *, now_ns: int) -> tuple[Holder, MeshMessage] | None:
+    def hear(
+        self, data: bytes, source: Endpoint | None, *, now_ns: int
+    ) -> tuple[GatewayInstance, MeshMessage] | None:
         """Opens what came from the network.
 
         Args:

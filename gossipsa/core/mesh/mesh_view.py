@@ -9,7 +9,7 @@ from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
-from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire.codec import MessageDecodeError
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import LEVEL
@@ -68,16 +68,16 @@ class MeshView:
         metadata = self.metadata(name)
         return metadata.ike_addresses if metadata else ()
 
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         place = self._swim.place(name)
-        return None if place is None else Holder(name, place[0])
+        return None if place is None else GatewayInstance(name, place[0])
 
     def metadata(self, name: GatewayName) -> GatewayMetadata | None:
         """What a gateway says of itself, also our own; None if it is unknown or unreadable."""
         metadata = self._swim.metadata_of(name)
         return None if metadata is None else self._decoded(name, metadata)
 
-    def live_holders(self) -> frozenset[Holder]:
+    def live_holders(self) -> frozenset[GatewayInstance]:
         return frozenset(self._swim.live_holders())
 
     def candidates(self) -> tuple[Candidate, ...]:

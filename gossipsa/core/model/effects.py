@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 
@@ -56,7 +56,7 @@ class RememberMembers(Effect, frozen=True):
 class RememberCalledOwners(Effect, frozen=True):
     """Keep whose clients were told to come over restarts, in place of those kept before."""
 
-    owners: tuple[Holder, ...]
+    owners: tuple[GatewayInstance, ...]
 
 
 class RememberPins(Effect, frozen=True):
@@ -209,7 +209,7 @@ class NoteClientNetworks(Effect, frozen=True):
     """
 
     home: GatewayName
-    owner: Holder
+    owner: GatewayInstance
     state: ClientState
 
 

@@ -15,8 +15,8 @@ from gossipsa.identifiers import (
     U64,
     BootId,
     Epoch,
+    GatewayInstance,
     GatewayName,
-    Holder,
     IpAddress,
     SentClient,
     SentName,
@@ -61,7 +61,7 @@ class KeyNumbers(Value, frozen=True):
     """Which sequence numbers of one outbound ESP key may have been used."""
 
     outbound_spi: U32
-    creator: Holder
+    creator: GatewayInstance
     """The instance that negotiated the key."""
     ceiling: U64
     """No owner in this or an earlier epoch sends a higher sequence number."""
@@ -81,7 +81,7 @@ class ClientRecord(Value, frozen=True):
     """Counts changes within the epoch."""
     state: ClientState
     keys: Annotated[tuple[KeyNumbers, ...], Meta(max_length=CHILDREN_MAX)]
-    replicas: Annotated[tuple[Holder, ...], Meta(max_length=REPLICAS_MAX)]
+    replicas: Annotated[tuple[GatewayInstance, ...], Meta(max_length=REPLICAS_MAX)]
     """The instances that may hold a copy, in the order in which they take over."""
     counters: Annotated[tuple[SaCounters, ...], Meta(max_length=CHILDREN_MAX)] = ()
     """The sequence numbers that the owner last read from its kernel."""
@@ -159,7 +159,7 @@ class ClientRecord(Value, frozen=True):
 
     def as_brought(self) -> ClientRecord:
         """As a ticket has it: nobody has numbers of its keys. They are replaced before anything is sent."""
-        creator = Holder(self.owner, _NOBODY)
+        creator = GatewayInstance(self.owner, _NOBODY)
         keys = (
             KeyNumbers(outbound_spi=child.outbound_spi, creator=creator, ceiling=SHARED_FIRST - 1)
             for child in self.state.children

@@ -10,7 +10,7 @@ from msgspec import Meta
 from gossipsa.core.model.ineligible_reasons import REASON_CHARACTERS_MAX
 from gossipsa.core.model.record import REPLICAS_MAX, ClientRecord, Sequence
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.identifiers import U32, U64, Epoch, Holder, SentClient
+from gossipsa.identifiers import U32, U64, Epoch, GatewayInstance, SentClient
 from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId, SaCounters
 from gossipsa.wire.codec import Value
 
@@ -96,7 +96,7 @@ class Amendment(Value, frozen=True):
 class AmendRecords(Value, frozen=True, tag=15):
     """Owner to replica: small changes to stored records. Answered with `AcknowledgeRecords`."""
 
-    replicas: Annotated[tuple[Holder, ...], Meta(max_length=REPLICAS_MAX)]
+    replicas: Annotated[tuple[GatewayInstance, ...], Meta(max_length=REPLICAS_MAX)]
     """The replica set of every amended record."""
     amendments: Annotated[tuple[Amendment, ...], ListLength]
 

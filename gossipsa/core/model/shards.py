@@ -9,11 +9,11 @@ from __future__ import annotations
 import hashlib
 from functools import lru_cache
 
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 SHARD_COUNT = 256
 
-ShardMap = tuple[tuple[Holder, ...], ...]
+ShardMap = tuple[tuple[GatewayInstance, ...], ...]
 """For each shard of an owner who keeps its records, in the order in which they take over."""
 
 NOWHERE: ShardMap = ((),) * SHARD_COUNT

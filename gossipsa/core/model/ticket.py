@@ -30,8 +30,8 @@ from gossipsa.identifiers import (
     U32,
     Endpoint,
     Epoch,
+    GatewayInstance,
     GatewayName,
-    Holder,
     Secret,
     SentClient,
     SentName,
@@ -118,7 +118,7 @@ def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
 
 
 def record_of(
-    body: TicketBody, *, owner: Holder, remote: Endpoint, entropy: Callable[[int], bytes]
+    body: TicketBody, *, owner: GatewayInstance, remote: Endpoint, entropy: Callable[[int], bytes]
 ) -> ClientRecord:
     """The record that a ticket stands for: nobody has numbers of its keys.
 
@@ -174,8 +174,8 @@ def write_ticket(
 
 
 def open_ticket(
-    ticket: bytes, find: Callable[[bytes], tuple[Holder, Secret] | None]
-) -> tuple[Holder, TicketBody] | None:
+    ticket: bytes, find: Callable[[bytes], tuple[GatewayInstance, Secret] | None]
+) -> tuple[GatewayInstance, TicketBody] | None:
     """Who wrote a ticket, and what it says; None if it is not for us, or none.
 
     Args:

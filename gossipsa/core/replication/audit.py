@@ -40,7 +40,7 @@ from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.iblt import Cells
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import GatewayInstance, GatewayName
 
 _MS = 1_000_000
 _STEP_NS = 25 * _MS
@@ -70,7 +70,7 @@ def fingerprint(symbols: Iterable[int]) -> int:
 
 
 class _Audit(msgspec.Struct):
-    holder: Holder
+    holder: GatewayInstance
     shards: tuple[int, ...]
     asked_ns: int
     cells: Cells | None = None
@@ -88,19 +88,19 @@ class Auditor:
         self._replicator = replicator
         self._interval_ns = interval_ns
         self._entropy = entropy
-        self._waiting: dict[Holder, deque[int]] = {}
-        self._returned_ns: dict[Holder, int] = {}
+        self._waiting: dict[GatewayInstance, deque[int]] = {}
+        self._returned_ns: dict[GatewayInstance, int] = {}
         """When a replica is compared that is back, or has to know of a release: the next one first."""
         self._audits: dict[bytes, _Audit] = {}
         self._round_ns: int | None = None
         self._step_ns = 0
         self._differing = 0
 
-    def compare_all(self, holder: Holder) -> None:
+    def compare_all(self, holder: GatewayInstance) -> None:
         """Compare all that a replica holds of ours, beginning with the next tick."""
         self._waiting[holder] = deque(range(SHARD_COUNT))
 
-    def compare_soon(self, holder: Holder, *, now_ns: int) -> None:
+    def compare_soon(self, holder: GatewayInstance, *, now_ns: int) -> None:
         """Compare all that a replica holds that is back, once what it missed has been told."""
         self._returned_ns.pop(holder, None)
         self._returned_ns[holder] = now_ns + _RETURN_WAIT_NS
@@ -134,7 +134,9 @@ class Auditor:
             return self._step_ns if self._waiting else None
         return min(self._round_ns, next(iter(self._returned_ns.values()), self._round_ns))
 
-    def hear_difference(self, sender: Holder, message: ShardDifference) -> AskCells | AskVersions | None:
+    def hear_difference(
+        self, sender: GatewayInstance, message: ShardDifference
+    ) -> AskCells | AskVersions | None:
         """A replica holds something else than we believe. Returns the next question, if there is one."""
         audit = self._audits.get(message.salt)
         if audit is None or audit.holder != sender or not set(message.shards) <= set(audit.shards):
@@ -167,7 +169,7 @@ class Auditor:
         symbols = tuple(sorted(other))[:SYMBOLS_A_MESSAGE_MAX]
         return AskVersions(salt=message.salt, shards=audit.shards, symbols=symbols)
 
-    def hear_versions(self, sender: Holder, message: TellVersions) -> ReleaseRecords | None:
+    def hear_versions(self, sender: GatewayInstance, message: TellVersions) -> ReleaseRecords | None:
         """What a replica holds, and we did not expect: it has to go unless it belongs there by now.
 
         Returns:

@@ -11,7 +11,7 @@ from gossipsa.core.model.replication_messages import (
     TellVersions,
 )
 from gossipsa.core.replication.audit import Audited, Auditor
-from gossipsa.identifiers import Holder
+from gossipsa.identifiers import GatewayInstance
 
 AuditMessage = AuditShards | ShardDifference | AskCells | AskVersions | TellVersions
 
@@ -29,14 +29,14 @@ class Audits:
         for to, question in self._auditor.tick(now_ns=now_ns):
             self._outbox.send(to, question)
 
-    def gateway_alive(self, holder: Holder, *, now_ns: int) -> None:
+    def gateway_alive(self, holder: GatewayInstance, *, now_ns: int) -> None:
         """A gateway is back that may keep copies."""
         self._auditor.compare_soon(holder, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return self._auditor.next_deadline_ns()
 
-    def hear(self, sender: Holder, message: AuditMessage) -> None:
+    def hear(self, sender: GatewayInstance, message: AuditMessage) -> None:
         """The next step of an audit."""
         match message:
             case AuditShards():
@@ -53,11 +53,11 @@ class Audits:
                 self._answer(sender, self._auditor.hear_versions(sender, message))
                 self._report_differing(sender)
 
-    def _answer(self, sender: Holder, answer: StateMessage | None) -> None:
+    def _answer(self, sender: GatewayInstance, answer: StateMessage | None) -> None:
         if answer is not None:
             self._outbox.send(sender.gateway, answer)
 
-    def _report_differing(self, sender: Holder) -> None:
+    def _report_differing(self, sender: GatewayInstance) -> None:
         found = self._auditor.take_differing()
         if found:
             self._outbox.report("copies-differ", gateway=sender.gateway, count=found)

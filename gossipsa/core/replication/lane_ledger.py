@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from gossipsa.core.replication.interning import Interned
-from gossipsa.identifiers import ClientId, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of
 
-KeyId = tuple[ClientId, int, Holder]
+KeyId = tuple[ClientId, int, GatewayInstance]
 """Client, outbound SPI and creator: SPIs are chosen by clients and may repeat."""
 
 _RETIRED_KEYS_MAX = 100_000
@@ -23,7 +23,7 @@ class LaneLedger:
         self._retired: OrderedDict[KeyId, LaneBook] = OrderedDict()
         """Of records that were here."""
         # Most keys have one of a few creators, and lanes like all the others.
-        self._creators: Interned[Holder] = Interned(_SHARED_MAX)
+        self._creators: Interned[GatewayInstance] = Interned(_SHARED_MAX)
         self._alike: Interned[LaneBook] = Interned(_SHARED_MAX)
 
     def book(self, key: KeyId) -> LaneBook:

@@ -10,11 +10,11 @@ import msgspec
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import Amendment, LaneGrant
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import NumberRange
 
 _NONE_IN_USE: Mapping[int, NumberRange] = MappingProxyType({})
-_NO_REFUSALS: Mapping[Holder, str] = MappingProxyType({})
+_NO_REFUSALS: Mapping[GatewayInstance, str] = MappingProxyType({})
 
 
 class Copy(msgspec.Struct, gc=False):
@@ -40,10 +40,10 @@ class OwnedRecord(msgspec.Struct, gc=False):
     """The shard whose replicas keep its copies: its own, or that of another connection of the same peer."""
     since: int
     """The sequence number since which nothing but the replicas and message IDs has changed."""
-    copies: dict[Holder, Copy]
+    copies: dict[GatewayInstance, Copy]
     former: tuple[GatewayName, ...] = ()
     """Gateways that owned or kept it before, and may not know who owns it now."""
-    refusals: Mapping[Holder, str] = _NO_REFUSALS
+    refusals: Mapping[GatewayInstance, str] = _NO_REFUSALS
     """Who could not take the client over, and why: replicas, and others that were tried."""
     in_use: Mapping[int, NumberRange] = _NONE_IN_USE
     """By outbound SPI, numbers in the shared region that we may have sent."""
@@ -53,16 +53,16 @@ class OwnedRecord(msgspec.Struct, gc=False):
         """True if every replica has acknowledged it under its present epoch, in whatever version."""
         return bool(self.copies) and all(copy.acknowledged for copy in self.copies.values())
 
-    def acknowledged_by(self) -> tuple[Holder, ...]:
+    def acknowledged_by(self) -> tuple[GatewayInstance, ...]:
         """Who has its latest version."""
         sequence = self.record.sequence
         return tuple(holder for holder, copy in self.copies.items() if copy.acknowledged == sequence)
 
-    def takers(self) -> tuple[Holder, ...]:
+    def takers(self) -> tuple[GatewayInstance, ...]:
         """Who has its latest version, and could take the client over."""
         return tuple(holder for holder in self.acknowledged_by() if holder not in self.refusals)
 
-    def could_be_taken_by(self, holder: Holder) -> bool:
+    def could_be_taken_by(self, holder: GatewayInstance) -> bool:
         """True for one of `takers`."""
         copy = self.copies.get(holder)
         return copy is not None and copy.acknowledged == self.record.sequence and holder not in self.refusals

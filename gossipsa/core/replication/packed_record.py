@@ -14,7 +14,7 @@ import msgspec
 from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version, follows, newer_counters, received_by
 from gossipsa.core.replication.interning import Interned
 from gossipsa.core.replication.peer_index import PeerKeys, packed_addresses, peer_keys
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress, Secret
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress, Secret
 from gossipsa.ipsec.security_association import IkeSa, SaCounters
 from gossipsa.wire.codec import Decoder, encode
 
@@ -51,7 +51,7 @@ class PackedRecord(msgspec.Struct, gc=False):
     owner: GatewayName
     epoch: Epoch
     sequence: int
-    replicas: tuple[Holder, ...]
+    replicas: tuple[GatewayInstance, ...]
     address: IpAddress
     """To which the client speaks."""
     share: int
@@ -185,10 +185,10 @@ class Packer:
 
     def __init__(self) -> None:
         self._epochs: Interned[tuple[GatewayName, Epoch]] = Interned(_SHARED_MAX)
-        self._replicas: Interned[tuple[Holder, ...]] = Interned(_SHARED_MAX)
+        self._replicas: Interned[tuple[GatewayInstance, ...]] = Interned(_SHARED_MAX)
         self._addresses: Interned[IpAddress] = Interned(_SHARED_MAX)
 
-    def replicas(self, replicas: tuple[Holder, ...]) -> tuple[Holder, ...]:
+    def replicas(self, replicas: tuple[GatewayInstance, ...]) -> tuple[GatewayInstance, ...]:
         """The same, as records share it."""
         return self._replicas.one(replicas)
 

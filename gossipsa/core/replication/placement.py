@@ -19,7 +19,7 @@ from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.model.shards import NOWHERE, SHARD_COUNT, ShardMap
 from gossipsa.core.replication.distance import Distances
 from gossipsa.core.replication.rendezvous import Draws
-from gossipsa.identifiers import GatewayName, Holder
+from gossipsa.identifiers import GatewayInstance, GatewayName
 
 _RECORDS_SLACK = 64
 """So few records more than a fair share overload nobody."""
@@ -30,7 +30,7 @@ _EXPONENT_MAX = 500.0
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     """A live gateway that may keep records."""
 
-    holder: Holder
+    holder: GatewayInstance
     round_trip_ns: int
     site: str
     zone: str
@@ -47,7 +47,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 class _Suitor(msgspec.Struct, frozen=True, kw_only=True):
     """A candidate as placement weighs it. Two equal sets of suitors lead to the same choice."""
 
-    holder: Holder
+    holder: GatewayInstance
     site: str
     zone: str
     distance_ns: int
@@ -159,14 +159,15 @@ class Placement:
 
     def _choose_for_all(
         self, suitors: tuple[_Suitor, ...]
-    ) -> Iterator[tuple[tuple[Holder, ...], tuple[Holder, ...]]]:
+    ) -> Iterator[tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]]]:
         """For each shard the replicas, the nearest first, and the others, the best first."""
         scores_by_suitor = [
             self._draws.scores(suitor.name, weight=self._weight(suitor)) for suitor in suitors
         ]
         # Of the scores only their order decides: there are many shards, and few orders.
         known: dict[
-            tuple[tuple[int, ...], tuple[Holder, ...]], tuple[tuple[Holder, ...], tuple[Holder, ...]]
+            tuple[tuple[int, ...], tuple[GatewayInstance, ...]],
+            tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]],
         ] = {}
         holders_matter = any(suitor.suspected or suitor.overloaded for suitor in suitors)
         indexes = range(len(suitors))
@@ -181,8 +182,8 @@ class Placement:
             yield found
 
     def _choose_for(
-        self, suitors: list[_Suitor], current: tuple[Holder, ...]
-    ) -> tuple[tuple[Holder, ...], tuple[Holder, ...]]:
+        self, suitors: list[_Suitor], current: tuple[GatewayInstance, ...]
+    ) -> tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]]:
         """Out of the suitors for a shard, the one with the highest score first."""
         left = [suitor for suitor in suitors if not suitor.suspected or suitor.holder in current]
         zones, sites = [self._zone], [self._site]
@@ -210,7 +211,7 @@ class Placement:
         return suitor.capacity * exp(-damping)
 
 
-def _overloaded(candidates: list[Candidate], *, load_percent_max: int) -> frozenset[Holder]:
+def _overloaded(candidates: list[Candidate], *, load_percent_max: int) -> frozenset[GatewayInstance]:
     """Those that hold more than `load_percent_max` of their fair share of all records."""
     records = sum(candidate.records for candidate in candidates)
     capacity = sum(candidate.capacity for candidate in candidates)

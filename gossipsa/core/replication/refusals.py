@@ -13,7 +13,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import TellVerdicts
 from gossipsa.core.model.shards import NOWHERE, ShardMap
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IpsecMode
 from gossipsa.wire.levels import LEVEL, fits
 
@@ -35,15 +35,15 @@ class Refusals:
         self._level_of = level_of
         self._clients: dict[ClientId, OwnedRecord] = {}
         """Those that somebody refused."""
-        self._refusers: dict[Holder, int] = {}
+        self._refusers: dict[GatewayInstance, int] = {}
         """With the protocol levels that they had then."""
-        self._with_new_means: dict[Holder, None] = {}
+        self._with_new_means: dict[GatewayInstance, None] = {}
         """What they refused, and have no copy of, may be tried again."""
-        self._live_holders: frozenset[Holder] = frozenset()
+        self._live_holders: frozenset[GatewayInstance] = frozenset()
         self._live: frozenset[GatewayName] = frozenset()
         self._reserves: ShardMap = NOWHERE
 
-    def note(self, owned: OwnedRecord, holder: Holder, reason: str) -> bool:
+    def note(self, owned: OwnedRecord, holder: GatewayInstance, reason: str) -> bool:
         """A gateway cannot take a client, or can (an empty reason). True if that is news."""
         if owned.refusals.get(holder, "") == reason:
             return False
@@ -69,7 +69,7 @@ class Refusals:
 
     # Whom to try again. Clients are reviewed as they are placed: there may be very many.
 
-    def place(self, *, alive: frozenset[Holder], reserves: ShardMap) -> Iterable[int]:
+    def place(self, *, alive: frozenset[GatewayInstance], reserves: ShardMap) -> Iterable[int]:
         """Gateways came or went, or others are to be tried than before. Returns shards to be placed anew."""
         self._live_holders, self._live = alive, frozenset(holder.gateway for holder in alive)
         before, self._reserves = self._reserves, reserves
@@ -86,7 +86,7 @@ class Refusals:
             return ()
         return {shard for shard in self._shards() if renewed or reserves[shard] != before[shard]}
 
-    def hear_of_new_means(self, holder: Holder) -> Iterable[int]:
+    def hear_of_new_means(self, holder: GatewayInstance) -> Iterable[int]:
         """A gateway may be able to take what it refused. Returns shards to be placed anew."""
         if holder not in self._refusers:
             return ()
@@ -109,7 +109,9 @@ class Refusals:
 
     # What follows for copies
 
-    def able_first(self, client: ClientId, shard: int, replicas: tuple[Holder, ...]) -> tuple[Holder, ...]:
+    def able_first(
+        self, client: ClientId, shard: int, replicas: tuple[GatewayInstance, ...]
+    ) -> tuple[GatewayInstance, ...]:
         """The replicas of a client's shard, and who is tried in place of those that cannot take it."""
         owned = self._clients.get(client)
         if owned is None:
@@ -121,18 +123,18 @@ class Refusals:
             able += [holder for holder in self._reserves[shard] if holder not in refusals][:lacking]
         return (*able, *(holder for holder in replicas if holder in refusals))
 
-    def is_of_older_release(self, holder: Holder) -> bool:
+    def is_of_older_release(self, holder: GatewayInstance) -> bool:
         """False for a gateway that no record is too new for."""
         return self._level_of(holder.gateway) < LEVEL
 
-    def refuse_for(self, holder: Holder, owned: OwnedRecord) -> bool:
+    def refuse_for(self, holder: GatewayInstance, owned: OwnedRecord) -> bool:
         """True if a gateway's release is too old for a record: it gets no copy, and counts as refusing it."""
         if not self._is_too_old(holder, owned.record):
             return False
         self.note(owned, holder, _TOO_OLD)
         return True
 
-    def _is_too_old(self, holder: Holder, record: ClientRecord) -> bool:
+    def _is_too_old(self, holder: GatewayInstance, record: ClientRecord) -> bool:
         level = self._level_of(holder.gateway)
         if not fits(record, level):
             return True
@@ -141,7 +143,7 @@ class Refusals:
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         )
 
-    def _began_anew(self, holder: Holder) -> bool:
+    def _began_anew(self, holder: GatewayInstance) -> bool:
         return holder not in self._live_holders and holder.gateway in self._live
 
     def _shards(self) -> set[int]:

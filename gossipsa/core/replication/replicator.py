@@ -43,7 +43,15 @@ from gossipsa.core.replication.refusals import Refusals
 from gossipsa.core.replication.store import key_ids
 from gossipsa.core.replication.unprotected_clients import UnprotectedClients
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import (
+    BOOT_ID_BYTES,
+    BootId,
+    ClientId,
+    Epoch,
+    GatewayInstance,
+    GatewayName,
+    IpAddress,
+)
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.wire.levels import LEVEL
@@ -76,7 +84,7 @@ class Replicator:
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         settings: ReplicationSettings,
         ledger: LaneLedger,
         level_of: Callable[[GatewayName], int] = lambda _: LEVEL,
@@ -88,15 +96,15 @@ class Replicator:
         self._owned: dict[ClientId, OwnedRecord] = {}
         self.index = OwnedIndex()
         self._shards: ShardMap = NOWHERE
-        self._together: Mapping[IpAddress, tuple[Holder, ...]] = {}
+        self._together: Mapping[IpAddress, tuple[GatewayInstance, ...]] = {}
         """Who would take a service address over, by address."""
         self._away: dict[ClientId, None] = {}
         self._away_news: list[tuple[ClientId, bool]] = []
-        self._guests: dict[ClientId, Holder] = {}
+        self._guests: dict[ClientId, GatewayInstance] = {}
         self._in_shard: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
         self._placed_in: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
         """By shard, the clients whose copies lie where those of the shard do: see `OwnedRecord.placed_in`."""
-        self._deliveries: dict[Holder, Delivery] = {}
+        self._deliveries: dict[GatewayInstance, Delivery] = {}
         """To all that have copies of ours, or are to get some."""
         self.lack = LackOfCopies(wanted=settings.replicas)
         self.immovable = UnprotectedClients()
@@ -104,7 +112,7 @@ class Replicator:
         self._touched: dict[ClientId, None] = {}
         self._succeeded: dict[ClientId, None] = {}
         self._short_of_lanes: dict[ClientId, None] = {}
-        self._departed: dict[Holder, dict[ClientId, Copy]] = {}
+        self._departed: dict[GatewayInstance, dict[ClientId, Copy]] = {}
         """Copies at replicas that were taken for dead: one that lives has them still, and its lanes."""
         self._lost: dict[GatewayName, tuple[ClientId, ...]] = {}
         """Whose records an earlier boot of a gateway had when it was taken for dead, or was yet to drop."""
@@ -113,9 +121,9 @@ class Replicator:
         self._has_released = False
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
-        self._live_holders: frozenset[Holder] = frozenset()
-        self._emptied: frozenset[Holder] = frozenset()
-        self._leaving: frozenset[Holder] = frozenset()
+        self._live_holders: frozenset[GatewayInstance] = frozenset()
+        self._emptied: frozenset[GatewayInstance] = frozenset()
+        self._leaving: frozenset[GatewayInstance] = frozenset()
         """The dead whose copies are being given up: `_to_place` has all shards that may have some."""
         self._to_place: dict[int, None] = {}
         """Shards whose clients are yet to be placed anew."""
@@ -172,20 +180,20 @@ class Replicator:
         counts[self._settings.replicas] += len(self._owned) - len(self.lack) - len(self.immovable)
         return dict(sorted((+counts).items()))
 
-    def replicas_of(self, client: ClientId) -> tuple[Holder, ...]:
+    def replicas_of(self, client: ClientId) -> tuple[GatewayInstance, ...]:
         """Where copies of a client's record belong, in takers' order."""
         owned = self._owned.get(client)
         shard = owned.placed_in if owned is not None else shard_of(client, owner=self._me.gateway)
         return self._wanted(client, shard, owned.record.state if owned is not None else None)
 
-    def place_together(self, takers: Mapping[IpAddress, tuple[Holder, ...]]) -> None:
+    def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
         """Clients that speak to one of these addresses are taken over with it: the first copies of their
         records belong to those who would take it, in their order."""
         if takers != self._together:
             self._together = takers
             self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
 
-    def invite(self, client: ClientId, holder: Holder) -> None:
+    def invite(self, client: ClientId, holder: GatewayInstance) -> None:
         """Keeps a copy of an owned client at a live gateway more than its shard says, as the last taker."""
         owned = self._owned.get(client)
         # mark: failback-target-invited
@@ -291,7 +299,7 @@ class Replicator:
             self._away_news.append((client, True))
         placed_in = self._place_of_peer(client, state, owned.placed_in)
         before = set(key_ids(owned.record))
-        creator = Holder(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
+        creator = GatewayInstance(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
         record = self._with_keys(msgspec.structs.replace(owned.record, state=state), state, creator)
         if is_found:
             for copy in owned.copies.values():
@@ -421,9 +429,9 @@ class Replicator:
         self,
         shards: ShardMap,
         *,
-        alive: Iterable[Holder],
+        alive: Iterable[GatewayInstance],
         reserves: ShardMap = NOWHERE,
-        emptied: Iterable[Holder] = (),
+        emptied: Iterable[GatewayInstance] = (),
     ) -> int:
         """Sets where copies belong. New replicas are added before old ones that live are removed (rule R6).
 
@@ -499,7 +507,7 @@ class Replicator:
         return received_by(before) < received_by(record.counters)
 
     def hear_acknowledgement(
-        self, sender: Holder, message: AcknowledgeRecords, *, now_ns: int
+        self, sender: GatewayInstance, message: AcknowledgeRecords, *, now_ns: int
     ) -> list[ClientId]:
         """Returns the clients of which `sender` has the latest version now."""
         complete: list[ClientId] = []
@@ -528,7 +536,7 @@ class Replicator:
                     self._note_copies(owned, now_ns=self._flushed_ns)
         return complete
 
-    def hear_verdicts(self, sender: Holder, message: TellVerdicts) -> None:
+    def hear_verdicts(self, sender: GatewayInstance, message: TellVerdicts) -> None:
         """A replica has found out whether it could take clients over."""
         if message.has_new_means:
             self._to_place.update(dict.fromkeys(self._refusals.hear_of_new_means(sender)))
@@ -541,7 +549,7 @@ class Replicator:
             ):
                 self._place_one(owned, {*owned.copies, *self.replicas_of(verdict.client)})
 
-    def hear_counters_acknowledged(self, sender: Holder, number: int, *, now_ns: int) -> None:
+    def hear_counters_acknowledged(self, sender: GatewayInstance, number: int, *, now_ns: int) -> None:
         delivery = self._deliveries.get(sender)
         if delivery is not None:
             delivery.counters.acknowledged(number, now_ns=now_ns)
@@ -557,11 +565,11 @@ class Replicator:
 
     # For audits.
 
-    def holders(self) -> tuple[Holder, ...]:
+    def holders(self) -> tuple[GatewayInstance, ...]:
         """Live replicas of any of our records."""
         return tuple(holder for holder in self._deliveries if holder.gateway in self._live)
 
-    def settled_records(self, holder: Holder, shard: int) -> Iterator[ClientRecord]:
+    def settled_records(self, holder: GatewayInstance, shard: int) -> Iterator[ClientRecord]:
         """Records of a shard that a replica has acknowledged in their latest version."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
@@ -569,7 +577,7 @@ class Replicator:
             if copy is not None and copy.acknowledged == owned.record.sequence:
                 yield owned.record
 
-    def versions_sent(self, holder: Holder, shard: int) -> Iterator[RecordVersion]:
+    def versions_sent(self, holder: GatewayInstance, shard: int) -> Iterator[RecordVersion]:
         """What a replica has of a shard once it has read all that is under way to it."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
@@ -578,7 +586,7 @@ class Replicator:
                 yield RecordVersion(client=client, epoch=owned.record.epoch, sequence=sequence)
 
     # mark: missing-copy-resent
-    def send_again(self, holder: Holder, clients: Iterable[ClientId]) -> None:
+    def send_again(self, holder: GatewayInstance, clients: Iterable[ClientId]) -> None:
         """A replica lacks these, or has them in other versions, whatever it acknowledged."""
         for client in clients:
             owned = self._owned.get(client)
@@ -588,7 +596,7 @@ class Replicator:
                 self._touched[client] = None
                 self._delivery(holder).add(client)
 
-    def drop_if_superfluous(self, holder: Holder, version: RecordVersion) -> bool:
+    def drop_if_superfluous(self, holder: GatewayInstance, version: RecordVersion) -> bool:
         """Have a replica drop a record of an epoch of ours that it should hold no longer.
 
         Returns:
@@ -601,11 +609,11 @@ class Replicator:
         self._drops.add(holder.gateway, version)
         return True
 
-    def surplus_at(self, holder: Holder) -> int:
+    def surplus_at(self, holder: GatewayInstance) -> int:
         """How many records a replica may have besides those that belong there, about."""
         return len(self._released) + self._drops.count_at(holder.gateway)
 
-    def has_caught_up(self, holder: Holder) -> bool:
+    def has_caught_up(self, holder: GatewayInstance) -> bool:
         """False for a replica that is yet to be told of very many records, or to acknowledge them."""
         delivery = self._deliveries.get(holder)
         return not self._to_place and (delivery is None or len(delivery) <= _BEHIND_MAX)
@@ -648,14 +656,14 @@ class Replicator:
         """What it kept is gone, unless it was only thought to be an earlier boot for a while, or is so now:
         it is still told what to drop."""
         # mark: departed-instance-copy-dropped
-        if Holder(gateway, boot) in self._departed:
+        if GatewayInstance(gateway, boot) in self._departed:
             return
         lost = (*self._lost.get(gateway, ()), *self._drops.clients_at(gateway))
         self._lost[gateway] = tuple(dict.fromkeys(lost))
         for holder in [holder for holder in self._departed if holder.gateway == gateway]:
             del self._departed[holder]
 
-    def take_lost(self, replica: Holder) -> tuple[ClientId, ...]:
+    def take_lost(self, replica: GatewayInstance) -> tuple[ClientId, ...]:
         """Owned clients whose records an earlier boot of a gateway may have had to its end."""
         clients = dict.fromkeys(self._lost.pop(replica.gateway, ()))
         for holder in [each for each in self._departed if each.gateway == replica.gateway]:
@@ -670,7 +678,7 @@ class Replicator:
                 return self._owned[other].placed_in
         return shard
 
-    def _wanted(self, client: ClientId, shard: int, state: ClientState | None) -> tuple[Holder, ...]:
+    def _wanted(self, client: ClientId, shard: int, state: ClientState | None) -> tuple[GatewayInstance, ...]:
         """Where copies of a client's record belong, in takers' order."""
         replicas = self._shards[shard]
         if self._together and state is not None:
@@ -691,13 +699,13 @@ class Replicator:
         else:
             self.lack.forget(client)
 
-    def _delivery(self, holder: Holder) -> Delivery:
+    def _delivery(self, holder: GatewayInstance) -> Delivery:
         delivery = self._deliveries.get(holder)
         if delivery is None:
             delivery = self._deliveries[holder] = Delivery(self._settings)
         return delivery
 
-    def _with_keys(self, record: ClientRecord, state: ClientState, creator: Holder) -> ClientRecord:
+    def _with_keys(self, record: ClientRecord, state: ClientState, creator: GatewayInstance) -> ClientRecord:
         """Keys that the record did not have are their creator's: ours, if our IKE daemon negotiated them."""
         known = {key.outbound_spi: key for key in record.keys}
         keys = []
@@ -732,7 +740,7 @@ class Replicator:
         for holder, copy in owned.copies.items():
             self._delivery(holder).add(client, is_whole=copy.acknowledged < owned.since)
 
-    def _dead(self) -> list[Holder]:
+    def _dead(self) -> list[GatewayInstance]:
         """Holders of copies that do not live."""
         return [holder for holder in self._deliveries if holder not in self._live_holders]
 
@@ -750,7 +758,7 @@ class Replicator:
             self._leaving = frozenset()
             self._refusals.all_placed()
 
-    def _place_one(self, owned: OwnedRecord, live: Set[Holder]) -> None:
+    def _place_one(self, owned: OwnedRecord, live: Set[GatewayInstance]) -> None:
         self._touched[owned.record.client] = None
         if owned.refusals:
             self._refusals.review(owned)
@@ -802,10 +810,10 @@ class Replicator:
             self._drops.add(holder.gateway, RecordVersion.of(record))
         self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
 
-    def _tell(self, holder: Holder, clients: list[ClientId], out: Outbox) -> None:
+    def _tell(self, holder: GatewayInstance, clients: list[ClientId], out: Outbox) -> None:
         """The latest version of records to a replica: whole, or what it does not know of them."""
         whole: list[RecordCopy] = []
-        amended: dict[tuple[Holder, ...], list[Amendment]] = {}
+        amended: dict[tuple[GatewayInstance, ...], list[Amendment]] = {}
         is_older = self._refusals.is_of_older_release(holder)
         for client in clients:
             owned = self._owned[client]
@@ -850,7 +858,7 @@ class Replicator:
         )
         return LaneGrant(outbound_spi=key.outbound_spi, lanes=lanes)
 
-    def _tell_counters(self, holder: Holder, clients: Iterable[ClientId], out: Outbox) -> None:
+    def _tell_counters(self, holder: GatewayInstance, clients: Iterable[ClientId], out: Outbox) -> None:
         """The latest sequence numbers to a replica. Those of clients that it does not know yet follow."""
         updates = []
         for client in clients:

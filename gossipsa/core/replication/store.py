@@ -13,7 +13,7 @@ from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.lane_ledger import KeyId, LaneLedger
 from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer, pack_data
 from gossipsa.core.replication.peer_index import PeerKeys, peer_keys
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
 
 PARTS_MAX = 4_000_000
@@ -205,7 +205,7 @@ class RecordStore:
         return None
 
     def amend(
-        self, amended: Amendment, replicas: tuple[Holder, ...], *, owner: GatewayName
+        self, amended: Amendment, replicas: tuple[GatewayInstance, ...], *, owner: GatewayName
     ) -> ClientRecord | None:
         """Gives a record other replicas and message IDs, if it is here and else the same.
 

@@ -43,7 +43,7 @@ from gossipsa.core.swim.outputs import ClaimsForged, Outputs, Stalled, UpdatesRe
 from gossipsa.core.swim.settings import HOUR_NS, MILLISECOND_NS, SwimSettings
 from gossipsa.core.swim.targets import RandomSource
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 
 PERIODS_A_TURN = 4
 """Protocol periods per round-robin probe, while ring neighbours watch each other and all paths are open."""
@@ -192,9 +192,9 @@ class Swim:
         """Return the paths to or from a member that are blocked although it is alive."""
         return self._node.reachability.closed(name)
 
-    def live_holders(self) -> Iterator[Holder]:
+    def live_holders(self) -> Iterator[GatewayInstance]:
         """Return the instances of the members that are alive or suspected, in the order they were added."""
-        return (Holder(member.name, member.boot) for member in self._members if member.state.live)
+        return (GatewayInstance(member.name, member.boot) for member in self._members if member.state.live)
 
     @property
     def live_count(self) -> int:

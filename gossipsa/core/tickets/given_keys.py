@@ -13,7 +13,7 @@ import msgspec
 
 from gossipsa.core.model.ticket import KEY_NAME_BYTES, TicketKey
 from gossipsa.core.model.ticket_datagrams import mark_of
-from gossipsa.identifiers import GatewayName, Holder, Secret
+from gossipsa.identifiers import GatewayInstance, GatewayName, Secret
 from gossipsa.wire.keyring import Keyring
 
 _HOUR_NS = 3_600_000_000_000
@@ -29,7 +29,7 @@ _KEYS_A_GATEWAY_MAX = 8
 
 
 class _Given(msgspec.Struct, frozen=True):
-    to: Holder
+    to: GatewayInstance
     identity: bytes
     """Public key of the gateway that it was given to: one with new keys is another one."""
     key: TicketKey
@@ -58,7 +58,7 @@ class GivenKeys:
         """The one of `owners` with this mark, if we may resume clients at all."""
         return self._marks.get(mark) if self._keyring.own_refusal() is None else None
 
-    def give(self, to: Holder, *, now_ns: int) -> TicketKey | None:
+    def give(self, to: GatewayInstance, *, now_ns: int) -> TicketKey | None:
         """A key for a gateway; None for one that nobody vouches for any more."""
         identity = self._keyring.identity_of(to.gateway)
         if identity is None:
@@ -77,7 +77,7 @@ class GivenKeys:
         self._marks[mark_of(to.gateway)] = to.gateway
         return key
 
-    def find(self, name: bytes) -> tuple[Holder, Secret] | None:
+    def find(self, name: bytes) -> tuple[GatewayInstance, Secret] | None:
         """To whom a key was given, and the key. Nothing counts that was given to a gateway whose identity was
         revoked or superseded since, and nothing at all once that is so of our own."""
         given = self._keys.get(name)

@@ -14,8 +14,8 @@ import msgspec
 from gossipsa.core.failover.case import Case
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.model.effects import RekeyIkeSa, SendIke
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.ticket import SALT_BYTES, SEED_BYTES, TicketKey, body_of, write_ticket
 from gossipsa.core.model.ticket_datagrams import (
     EDITION_BYTES,
@@ -37,7 +37,7 @@ from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
 from gossipsa.core.tickets.holders import TicketHolders
 from gossipsa.core.timers import earliest
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import Endpoint, GatewayName, Holder, Secret
+from gossipsa.identifiers import Endpoint, GatewayInstance, GatewayName, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
 from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
@@ -81,8 +81,8 @@ class TicketOffice:
     def __init__(
         self,
         *,
-        me: Holder,
-        peers: Peers,
+        me: GatewayInstance,
+        peers: Members,
         keyring: Keyring,
         cases: Cases,
         replicator: Replicator,

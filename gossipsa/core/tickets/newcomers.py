@@ -29,7 +29,7 @@ from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
 from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
 from gossipsa.core.replication.peer_index import peer_keys
-from gossipsa.identifiers import ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _REPEAT_NS = 1_000_000_000
 
@@ -103,7 +103,7 @@ class Newcomers(Part):
                 # mark: ticket-owners-meet
                 self._announcer.tell(name, case.client)
 
-    def gateway_restarted(self, other: Holder, *, now_ns: int) -> None:
+    def gateway_restarted(self, other: GatewayInstance, *, now_ns: int) -> None:
         """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
         have had no new IKE_SA since are called back, unless they are heard."""
         for case in self._cases.all_ours() if not self._replicator.keeps_copies else ():
@@ -141,7 +141,7 @@ class Newcomers(Part):
     def next_deadline_ns(self) -> int | None:
         return self._due_ns if self._untold or self._bare else None
 
-    def hear(self, sender: Holder, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
         """What another gateway says."""
         if isinstance(message, AcknowledgeFound):
             untold = self._untold.get(sender.gateway, {})
@@ -179,7 +179,7 @@ class Newcomers(Part):
             )
         return tuple(told)
 
-    def _give_way(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
+    def _give_way(self, sender: GatewayInstance, found: FoundClient, now_ns: int) -> None:
         """Perhaps the client has brought us a ticket that an earlier boot of that gateway wrote."""
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
@@ -188,7 +188,7 @@ class Newcomers(Part):
         # mark: ticket-copy-dropped
         self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
-    def _compare(self, sender: Holder, found: FoundClient, now_ns: int) -> None:
+    def _compare(self, sender: GatewayInstance, found: FoundClient, now_ns: int) -> None:
         """Perhaps we have the client too."""
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)

@@ -23,8 +23,8 @@ from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.record import BROUGHT, ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
@@ -47,7 +47,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.tickets.standing_by import Standing, StandingBy, Where
 from gossipsa.core.timers import Timers
-from gossipsa.identifiers import ClientId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
 
 RESUMES_A_SECOND_MAX = 800
 """Tickets that are opened: some 0.25 s of work."""
@@ -82,8 +82,8 @@ class BroughtTickets:
     def __init__(
         self,
         *,
-        me: Holder,
-        peers: Peers,
+        me: GatewayInstance,
+        peers: Members,
         given_keys: GivenKeys,
         standing_by: StandingBy,
         store: RecordStore,

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.ticket_datagrams import Fetch, Resume, StandBy, open_clear
 from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
 from gossipsa.core.replication.replicator import Replicator
@@ -18,7 +18,7 @@ from gossipsa.core.tickets.issuing import TicketOffice
 from gossipsa.core.tickets.resuming import BroughtTickets, HeardOfTicket
 from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.wire.keyring import Keyring
 
 _S = 1_000_000_000
@@ -34,9 +34,9 @@ class Tickets:
     def __init__(
         self,
         *,
-        me: Holder,
+        me: GatewayInstance,
         keyring: Keyring,
-        peers: Peers,
+        peers: Members,
         given_keys: GivenKeys,
         standing_by: StandingBy,
         store: RecordStore,
@@ -84,7 +84,7 @@ class Tickets:
                 return self._brought.resume(message, event, now_ns=now_ns)
         return None
 
-    def hear(self, sender: Holder, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
+    def hear(self, sender: GatewayInstance, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
         """What another gateway says."""
         if isinstance(message, GiveTicketKey):
             self._office.hear_key(sender.gateway, message, now_ns=now_ns)

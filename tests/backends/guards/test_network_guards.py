@@ -19,7 +19,7 @@ from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway, SayToG
 from gossipsa.core.model.effects import NoteClientNetworks, Report
 from gossipsa.daemon.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import BootId, GatewayName, Holder, IpNetwork
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpNetwork
 from tests.daemon.recorders import make_client
 
 CLIENT, STATE = make_client(1)
@@ -60,7 +60,7 @@ class Host:
             self.guarded[name] = set(map(str, destinations))
 
     def note(self, *, owner: str, state: Any = STATE) -> None:
-        holder = Holder(GatewayName(owner), BootId(bytes(16)))
+        holder = GatewayInstance(GatewayName(owner), BootId(bytes(16)))
         self.guards.note(NoteClientNetworks(home=GatewayName("a"), owner=holder, state=state))
 
     async def _read_pools(self) -> list[IpNetwork]:

@@ -20,15 +20,15 @@ from gossipsa.core.replication.audit import Audited, Auditor
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.sessions import OVERHEAD_BYTES
 from tests.bench.state.clients import make_client
 from tests.bench.state.figures import AntiEntropy
 
 _S = 1_000_000_000
-_OWNER = Holder(GatewayName("owner"), BootId(b"o" * 16))
-_REPLICA = Holder(GatewayName("replica"), BootId(b"r" * 16))
+_OWNER = GatewayInstance(GatewayName("owner"), BootId(b"o" * 16))
+_REPLICA = GatewayInstance(GatewayName("replica"), BootId(b"r" * 16))
 _GATEWAY = Endpoint(IPv4Address("10.0.0.1"), 4500)
 
 

@@ -19,7 +19,7 @@ from gossipsa.core.model.failover_messages import (
 )
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordCopy, RecordVersion
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.clients import make_client
 from tests.bench.state.figures import Floor
@@ -28,8 +28,11 @@ _RECORDS_A_MESSAGE = 64
 _CLAIMS_A_MESSAGE = 256
 _HEADER = bytes(14)
 _CEILING = (1 << 30) - 1
-_OWNER = Holder(GatewayName("owner"), BootId(b"o" * 16))
-_REPLICAS = (Holder(GatewayName("one"), BootId(b"1" * 16)), Holder(GatewayName("two"), BootId(b"2" * 16)))
+_OWNER = GatewayInstance(GatewayName("owner"), BootId(b"o" * 16))
+_REPLICAS = (
+    GatewayInstance(GatewayName("one"), BootId(b"1" * 16)),
+    GatewayInstance(GatewayName("two"), BootId(b"2" * 16)),
+)
 
 
 class _Pipe:

@@ -8,22 +8,22 @@ from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.cases import Cases
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.part import Shared
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.peers import Peers
 from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.swim.settings import LAN
 from gossipsa.core.timers import Backlog
-from gossipsa.identifiers import Holder, IpAddress
+from gossipsa.identifiers import GatewayInstance, IpAddress
 from tests.client_states import GATEWAY
 
 
 def make_shared(
-    me: Holder,
+    me: GatewayInstance,
     *,
-    peers: Peers,
+    peers: Members,
     own: tuple[IpAddress, ...] = (),
     replicator: Replicator | None = None,
     outbox: Outbox | None = None,

@@ -13,11 +13,11 @@ from gossipsa.core.failover.address_book import ADDRESSES_A_MESSAGE_MAX, Address
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.failover_messages import HeldAddress, HoldAddresses
 from gossipsa.core.model.inputs import ClientChanged
-from gossipsa.core.model.peers import Peers
+from gossipsa.core.model.members import Members
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.settings import TakeoverSettings
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.wire.codec import Decoder, encode
 from tests.bench.state.planning import OWNER, mesh_with_clients
@@ -26,7 +26,7 @@ from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 
-HOME, TAKER = (Holder(GatewayName(name), BootId(name.encode() * 16)) for name in "ht")
+HOME, TAKER = (GatewayInstance(GatewayName(name), BootId(name.encode() * 16)) for name in "ht")
 HOLD_NS = TakeoverSettings().hold_ns
 
 
@@ -38,7 +38,7 @@ class AllDead(AllLive):
 class Side:
     """The address book of one gateway."""
 
-    def __init__(self, me: Holder, *, peers: Peers | None = None) -> None:
+    def __init__(self, me: GatewayInstance, *, peers: Members | None = None) -> None:
         shared = make_shared(me, peers=peers or AllLive())
         self.me = me
         self.outbox, self.store, self.replicator = shared.outbox, shared.store, shared.replicator
@@ -58,7 +58,7 @@ class Side:
         ]
 
 
-def record(number: int, *, owner: Holder, address: int, peer: bytes) -> ClientRecord:
+def record(number: int, *, owner: GatewayInstance, address: int, peer: bytes) -> ClientRecord:
     state = make_client_state(Random(number))
     ike_sa = msgspec.structs.replace(
         state.ike_sa,

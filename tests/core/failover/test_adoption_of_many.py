@@ -24,14 +24,14 @@ from gossipsa.core.model.replication_messages import ReturnRecords
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.store import key_ids
-from gossipsa.identifiers import BootId, Epoch, Holder
+from gossipsa.identifiers import BootId, Epoch, GatewayInstance
 from gossipsa.ipsec.security_association import Identity, SaCounters
 from tests.client_states import after_a_rekey, after_a_request
 from tests.hostile.rig import OWN, SECOND, Rig
 from tests.hostile.test_misbehaving_gateway import client_of, make_record, put
 
 CLIENTS = 5 * SETTLED_AT_ONCE
-BEFORE = Holder(OWN, BootId(bytes(16)))
+BEFORE = GatewayInstance(OWN, BootId(bytes(16)))
 
 
 class Anew(Rig):

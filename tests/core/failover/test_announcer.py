@@ -7,12 +7,12 @@ from random import Random
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordVersion
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 
-ME, KEEPER = (Holder(GatewayName(name), BootId(name.encode() * 16)) for name in "mk")
+ME, KEEPER = (GatewayInstance(GatewayName(name), BootId(name.encode() * 16)) for name in "mk")
 FORMER = GatewayName("former")
 CLIENT = ClientId(bytes(16))
 SECOND = 10**9

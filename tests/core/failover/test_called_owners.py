@@ -8,22 +8,22 @@ from gossipsa.core.failover.redirected_owners import RedirectedOwners
 from gossipsa.core.model.effects import RememberCalledOwners
 from gossipsa.core.model.failover_messages import TellOfCalls
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 
-ALPHA = Holder(GatewayName("alpha"), BootId(bytes(16)))
-BRAVO = Holder(GatewayName("bravo"), BootId(bytes(16)))
+ALPHA = GatewayInstance(GatewayName("alpha"), BootId(bytes(16)))
+BRAVO = GatewayInstance(GatewayName("bravo"), BootId(bytes(16)))
 
-ANEW = Holder(ALPHA.gateway, BootId(bytes([1]) * 16))
+ANEW = GatewayInstance(ALPHA.gateway, BootId(bytes([1]) * 16))
 
 
 class Boot:
     """One boot of a gateway."""
 
-    def __init__(self, *earlier: Holder) -> None:
+    def __init__(self, *earlier: GatewayInstance) -> None:
         self.outbox = Outbox()
         self.called = RedirectedOwners(outbox=self.outbox, earlier=earlier)
 
-    def kept(self) -> list[tuple[Holder, ...]]:
+    def kept(self) -> list[tuple[GatewayInstance, ...]]:
         """What went to disk, in order."""
         return [effect.owners for effect in self.outbox.effects if isinstance(effect, RememberCalledOwners)]
 

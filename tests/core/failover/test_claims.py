@@ -7,12 +7,12 @@ from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, Verdict
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive
 
 SECOND = 10**9
-BUSY = Holder(GatewayName("busy"), BootId(bytes([7]) * 16))
+BUSY = GatewayInstance(GatewayName("busy"), BootId(bytes([7]) * 16))
 
 
 def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch):

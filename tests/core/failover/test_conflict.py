@@ -25,13 +25,13 @@ from gossipsa.core.model.failover_messages import (
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 
-ME = Holder(GatewayName("me"), BootId(bytes(16)))
+ME = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
 OTHER = GatewayName("other")
 CLIENT = ClientId(bytes(16))
 RIVAL = Rival(OTHER, Epoch(5, BootId(bytes([9]) * 16)))
@@ -68,7 +68,7 @@ class AllLive:
     def level(self, name: GatewayName) -> int:
         return 1
 
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         return None
 
 

@@ -13,13 +13,13 @@ from gossipsa.core.model.effects import ProbeIke, Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from tests.client_states import GATEWAY, make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 
-ME = Holder(GatewayName("me"), BootId(bytes(16)))
-OWNER = Holder(GatewayName("owner"), BootId(bytes([1]) * 16))
+ME = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
+OWNER = GatewayInstance(GatewayName("owner"), BootId(bytes([1]) * 16))
 SECOND = 10**9
 
 

@@ -15,13 +15,13 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import RecordCopy
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IpsecMode
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 from tests.core.failover.shared import make_shared
 
-OWNER = Holder(GatewayName("owner"), BootId(b"o" * 16))
-ME = Holder(GatewayName("replica"), BootId(b"r" * 16))
+OWNER = GatewayInstance(GatewayName("owner"), BootId(b"o" * 16))
+ME = GatewayInstance(GatewayName("replica"), BootId(b"r" * 16))
 OWN = IPv4Address("10.0.3.3")
 SECOND = 10**9
 

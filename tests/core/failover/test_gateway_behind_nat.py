@@ -12,7 +12,7 @@ from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import InstallClient, ProbeIke
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import BootId, Epoch, Holder
+from gossipsa.identifiers import BootId, Epoch, GatewayInstance
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.core.failover.test_protection import ANN, OWNER, PRIVATE, STANDBY, Pair
 
@@ -72,7 +72,7 @@ def test_clients_are_told_public_addresses_only(pair):
         sequence=1,
         state=pair.state,
         keys=(),
-        replicas=(Holder(STANDBY, boot), Holder(OWNER, boot)),
+        replicas=(GatewayInstance(STANDBY, boot), GatewayInstance(OWNER, boot)),
     )
     addresses = AdvertisedAddresses(me=STANDBY, own=(), translated=(PRIVATE,), peers=Peers())
     assert addresses.besides(PRIVATE, record) == (PUBLIC[OWNER],)

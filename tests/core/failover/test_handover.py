@@ -28,14 +28,14 @@ from gossipsa.core.model.replication_messages import AcknowledgeRecords, Counter
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import SaCounters
 from tests.core.failover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
 from tests.core.failover.test_redirect import Client
 
-TARGET = Holder(OTHER, BootId(bytes([9]) * 16))
+TARGET = GatewayInstance(OTHER, BootId(bytes([9]) * 16))
 SETTINGS = TakeoverSettings()
 SECOND = 10**9
 
@@ -79,7 +79,7 @@ class Move:
         self,
         outcome: OfferOutcome,
         *,
-        sender: Holder = TARGET,
+        sender: GatewayInstance = TARGET,
         message_id: int = 0,
         remote: Endpoint | None = None,
     ) -> None:
@@ -237,7 +237,7 @@ def test_a_refusal_leaves_everything_as_it_was(move: Move) -> None:
 
 
 def test_an_answer_of_another_boot_counts_for_nothing(move: Move) -> None:
-    move.hear(OfferOutcome.REFUSED, sender=Holder(OTHER, BootId(bytes([8]) * 16)))
+    move.hear(OfferOutcome.REFUSED, sender=GatewayInstance(OTHER, BootId(bytes([8]) * 16)))
     assert len(move.handovers) == 1
 
 
@@ -413,7 +413,7 @@ def test_a_client_that_asked_several_gateways_for_its_own_is_not_called_back(*, 
 class OneLives(AllLive):
     """TARGET, in one boot."""
 
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         return TARGET if name == OTHER else None
 
 

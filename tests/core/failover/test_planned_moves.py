@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.core.failover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
-from gossipsa.identifiers import ClientId, GatewayName, Holder
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 from tests.core.replication.test_amendments import settled
@@ -13,7 +13,7 @@ CLIENTS = 2 * LOOKED_AT_AT_ONCE + 10
 
 
 class Present(AllLive):
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         return next(holder for holder in (B, C) if holder.gateway == name)
 
 
@@ -31,7 +31,7 @@ class OnlyLast:
         self.asked += 1
         return client not in self.begun and client >= client_id(CLIENTS - 10)
 
-    def begin(self, client: ClientId, target: Holder, *, now_ns: int) -> None:
+    def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> None:
         self.begun.append(client)
 
 

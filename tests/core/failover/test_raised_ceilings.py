@@ -9,7 +9,7 @@ import pytest
 from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.core.model.inputs import PacketLimitReached
-from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
@@ -19,7 +19,7 @@ from tests.core.failover.test_conflict import AllLive
 def test_new_key_is_the_way_out_also_if_only_the_end_was_told(hard: bool) -> None:
     """Many packets at once can pass both limits, and the kernel tells of the last alone."""
     client, state = ClientId(bytes(16)), make_client_state(Random(1), message_id_initiator=3)
-    me = Holder(GatewayName("me"), BootId(bytes(16)))
+    me = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
     shared = make_shared(me, peers=AllLive())
     shared.cases.create(client, state)
     ceilings = RaisedCeilings(shared)

@@ -11,21 +11,21 @@ from gossipsa.core.failover.case import Attempt
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 
 CLIENT = ClientId(bytes(16))
-DEAD = Holder(GatewayName("dead"), BootId(bytes(16)))
+DEAD = GatewayInstance(GatewayName("dead"), BootId(bytes(16)))
 
 
 class Taker:
     """A replica, and its copy of the record."""
 
     def __init__(self, name: str, number: int, lanes: int) -> None:
-        self.me = Holder(GatewayName(name), BootId(bytes([number] * 16)))
+        self.me = GatewayInstance(GatewayName(name), BootId(bytes([number] * 16)))
         shared = make_shared(self.me, peers=AllLive())
         self.numbers = TakerNumbers(shared)
         state = make_client_state(Random(1))

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 import msgspec
 
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
-from gossipsa.identifiers import BootId, GatewayName, Holder, IpAddress
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpAddress
 from tests.core.failover.test_conflict import ME, AllLive, Owner
 
 OWN = (IPv4Address("10.0.3.2"), IPv6Address("fd00:3::2"))
@@ -26,7 +26,7 @@ class Mesh(AllLive):
 
 def told(*replicas: str, peers: AllLive) -> tuple[str, ...]:
     record = Owner().owned().record
-    holders = tuple(Holder(GatewayName(name), BootId(bytes(16))) for name in replicas)
+    holders = tuple(GatewayInstance(GatewayName(name), BootId(bytes(16))) for name in replicas)
     record = msgspec.structs.replace(record, replicas=holders)
     addresses = AdvertisedAddresses(me=ME.gateway, own=OWN, peers=peers).besides(OWN[0], record)
     return tuple(map(str, addresses))

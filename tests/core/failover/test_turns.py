@@ -12,21 +12,21 @@ from gossipsa.core.failover import priority as turns
 from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from tests.client_states import make_client_state
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
 
-ME = Holder(GatewayName("me"), BootId(bytes(16)))
-NEARER = Holder(GatewayName("nearer"), BootId(bytes(16)))
-OWNER = Holder(GatewayName("owner"), BootId(bytes([1]) * 16))
+ME = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
+NEARER = GatewayInstance(GatewayName("nearer"), BootId(bytes(16)))
+OWNER = GatewayInstance(GatewayName("owner"), BootId(bytes([1]) * 16))
 SECOND = 10**9
 
 
 class NearerLives(AllLive):
     """It is in the boot that the records name."""
 
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         return NEARER if name == NEARER.gateway else None
 
 

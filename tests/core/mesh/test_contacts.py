@@ -12,7 +12,7 @@ from gossipsa.core.model.inputs import MeshAddressFound
 from gossipsa.core.swim import credentials as statements
 from gossipsa.core.swim.messages import Update
 from gossipsa.core.swim.refutation import OwnClaim
-from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from tests.hostile.rig import OWN, SECOND, Other, Rig, credentials_of
 
 A = GatewayName("a")
@@ -25,17 +25,17 @@ SAID, ELSEWHERE, OTHER_FAMILY = (
 def test_a_gateway_is_reached_where_it_says() -> None:
     contacts = Contacts((), ())
     assert contacts.endpoint(A, (BOOT, SAID)) == SAID
-    contacts.heard(Holder(A, BOOT), ELSEWHERE)
+    contacts.heard(GatewayInstance(A, BOOT), ELSEWHERE)
     assert contacts.endpoint(A, (BOOT, SAID)) == SAID
-    contacts.heard(Holder(A, LATER), ELSEWHERE)
+    contacts.heard(GatewayInstance(A, LATER), ELSEWHERE)
     assert contacts.endpoint(A, (BOOT, SAID)) == ELSEWHERE
 
 
 def test_a_gateway_of_both_families_is_reached_in_the_one_in_which_it_is_heard() -> None:
     contacts = Contacts((), ())
-    contacts.heard(Holder(A, BOOT), OTHER_FAMILY)
+    contacts.heard(GatewayInstance(A, BOOT), OTHER_FAMILY)
     assert contacts.endpoint(A, (BOOT, SAID)) == OTHER_FAMILY
-    contacts.heard(Holder(A, BOOT), SAID)
+    contacts.heard(GatewayInstance(A, BOOT), SAID)
     assert contacts.endpoint(A, (BOOT, SAID)) == SAID
 
 

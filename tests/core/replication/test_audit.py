@@ -28,14 +28,14 @@ from gossipsa.core.replication.audit import Audited, Auditor
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.codec import encode
 from tests.client_states import after_a_rekey, after_a_request, make_client_state
 
 SECOND = 1_000_000_000
-OWNER = Holder(GatewayName("a"), BootId(b"a" * 16))
-REPLICA = Holder(GatewayName("b"), BootId(b"b" * 16))
+OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
+REPLICA = GatewayInstance(GatewayName("b"), BootId(b"b" * 16))
 
 
 def client_id(number: int) -> ClientId:
@@ -223,7 +223,10 @@ def test_answers_of_strangers_and_to_nothing_asked_are_ignored() -> None:
     pair.auditor.compare_all(REPLICA)
     ((_, question),) = pair.auditor.tick(now_ns=pair.now_ns)
     for mangle in MANGLED:
-        assert pair.auditor.hear_difference(Holder(GatewayName("c"), REPLICA.boot), mangle(question)) is None
+        assert (
+            pair.auditor.hear_difference(GatewayInstance(GatewayName("c"), REPLICA.boot), mangle(question))
+            is None
+        )
         assert pair.auditor.hear_difference(REPLICA, mangle(question)) is None
 
 

@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.replication.interning import Interned
 from gossipsa.core.replication.packed_record import Packer
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import make_child, make_client_state
 
-HOLDERS = tuple(Holder(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")
+HOLDERS = tuple(GatewayInstance(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")
 SPIS = st.integers(0, 5)
 
 
@@ -95,7 +95,7 @@ def test_records_of_one_owner_share_what_is_the_same() -> None:
                 sequence=1,
                 state=make_client_state(Random(number)),
                 keys=(),
-                replicas=(Holder(GatewayName("b"), BootId(bytes(16))),),
+                replicas=(GatewayInstance(GatewayName("b"), BootId(bytes(16))),),
             )
         )
         for number in (1, 2)

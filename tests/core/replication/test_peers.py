@@ -15,13 +15,15 @@ from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.peer_index import may_be_one
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import BootId, ClientId, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.client_states import make_client_state
 
-OWNER = Holder(GatewayName("a"), BootId(b"a" * 16))
-HOLDERS = tuple(Holder(GatewayName(f"g{number}"), BootId(bytes([number]) * 16)) for number in range(8))
+OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
+HOLDERS = tuple(
+    GatewayInstance(GatewayName(f"g{number}"), BootId(bytes([number]) * 16)) for number in range(8)
+)
 ALIVE = frozenset({OWNER, *HOLDERS})
 
 

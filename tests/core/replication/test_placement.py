@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.model.shards import SHARD_COUNT, ShardMap
 from gossipsa.core.replication.placement import Candidate, Placement
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 
 MS = 1_000_000
 
@@ -21,7 +21,7 @@ MS = 1_000_000
 def make(
     name: str, ms: float = 1, *, site: str = "", zone: str = "", capacity: int = 100, records: int = 0
 ) -> Candidate:
-    holder = Holder(GatewayName(name), BootId(name.encode().ljust(16, b".")[:16]))
+    holder = GatewayInstance(GatewayName(name), BootId(name.encode().ljust(16, b".")[:16]))
     return Candidate(
         holder=holder,
         round_trip_ns=int(ms * MS),

@@ -25,21 +25,21 @@ from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import CREATOR_CEILING, Replicator
 from gossipsa.core.replication.store import RecordStore, key_ids
-from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayName, Holder
+from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import ALL_LANES
 from gossipsa.ipsec.security_association import SaCounters
 from gossipsa.wire.codec import Decoder, encode
 from tests.client_states import make_child, make_client_state
 
-OWNER = Holder(GatewayName("a"), BootId(b"a" * 16))
-B, C, D = (Holder(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")
+OWNER = GatewayInstance(GatewayName("a"), BootId(b"a" * 16))
+B, C, D = (GatewayInstance(GatewayName(name), BootId(name.encode() * 16)) for name in "bcd")
 GATHER_NS = 5_000_000
 GATHER_BUSY_NS = 20_000_000
 SETTINGS = ReplicationSettings()
 SECOND = 10**9
 
 
-def everywhere(*replicas: Holder) -> ShardMap:
+def everywhere(*replicas: GatewayInstance) -> ShardMap:
     """The same replicas for all shards."""
     return (replicas,) * SHARD_COUNT
 
@@ -55,7 +55,7 @@ class Mesh:
         self.stores = {holder: RecordStore(self.ledgers[holder]) for holder in (B, C, D)}
         self.now_ns = 0
 
-    def deliver(self, *, lost: frozenset[Holder] = frozenset(), answers_lost: bool = False) -> None:
+    def deliver(self, *, lost: frozenset[GatewayInstance] = frozenset(), answers_lost: bool = False) -> None:
         by_name = {holder.gateway: holder for holder in self.stores}
         self.owner.tick()
         for to, message in self.owner.flush(now_ns=self.now_ns):
@@ -135,7 +135,7 @@ steps = st.lists(
 @settings(max_examples=150, deadline=None)
 @given(steps)
 def test_replicas_converge_to_the_owner_whatever_is_lost(
-    history: list[tuple[str, int, set[Holder], bool]],
+    history: list[tuple[str, int, set[GatewayInstance], bool]],
 ) -> None:
     mesh = Mesh()
     shards = everywhere(B, C)

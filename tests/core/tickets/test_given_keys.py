@@ -6,7 +6,7 @@ import pytest
 
 from gossipsa.core.model.ticket_datagrams import mark_of
 from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, KEY_RENEWAL_NS, GivenKeys
-from gossipsa.identifiers import BootId, GatewayName, Holder
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import SERIAL_BYTES
@@ -14,7 +14,7 @@ from gossipsa.wire.keyring import Keyring
 from tests.authorities import AUTHORITY, NOW_S, TRUST, identity_of, keys_of
 
 OWNER = GatewayName("b")
-HOLDER = Holder(OWNER, BootId(b"b" * 16))
+HOLDER = GatewayInstance(OWNER, BootId(b"b" * 16))
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def test_key_is_found_by_its_name_and_says_who_has_it(given: GivenKeys) -> None:
 
 def test_who_asks_twice_gets_one_key(given: GivenKeys) -> None:
     assert given.give(HOLDER, now_ns=0) == given.give(HOLDER, now_ns=1)
-    restarted = Holder(OWNER, BootId(b"c" * 16))
+    restarted = GatewayInstance(OWNER, BootId(b"c" * 16))
     assert given.give(HOLDER, now_ns=1) != given.give(restarted, now_ns=1)
 
 
@@ -57,7 +57,7 @@ def test_old_keys_are_forgotten(given: GivenKeys) -> None:
 
 def test_gateway_that_asks_for_ever_has_few_keys(given: GivenKeys) -> None:
     for number in range(100):
-        given.give(Holder(OWNER, BootId(number.to_bytes(16, "big"))), now_ns=number)
+        given.give(GatewayInstance(OWNER, BootId(number.to_bytes(16, "big"))), now_ns=number)
     assert len(given) <= 8
 
 

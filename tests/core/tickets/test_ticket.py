@@ -19,12 +19,12 @@ from gossipsa.core.model.ticket import (
     write_ticket,
 )
 from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayName, Holder, Secret
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, Secret
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.client_states import make_client_state
 
-OWNER = Holder(GatewayName("frankfurt-1"), BootId(b"b" * 16))
+OWNER = GatewayInstance(GatewayName("frankfurt-1"), BootId(b"b" * 16))
 _RANDOM = Random(20)
 KEYS = [TicketKey(name=_RANDOM.randbytes(4), secret=Secret(_RANDOM.randbytes(32))) for _ in range(8)]
 HELPER = b"h" * 32

@@ -25,7 +25,7 @@ _NEWS_INTERVAL_NS = 10_000_000
 """The same, if anything is new of any of them."""
 
 
-class Partners:
+class ReplicaSet:
     """Chooses replicas as the mesh changes, and prepares for the day on which an owner dies.
 
     Args:

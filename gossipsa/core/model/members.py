@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from gossipsa.identifiers import GatewayName, Holder, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 
-class Peers(Protocol):
+class Members(Protocol):
     """The other gateways, as membership sees them now."""
 
     def is_alive(self, name: GatewayName) -> bool:
@@ -37,5 +37,5 @@ class Peers(Protocol):
     def level(self, name: GatewayName) -> int:
         """The protocol level of its present boot: see wire/levels.py."""
 
-    def holder(self, name: GatewayName) -> Holder | None:
+    def holder(self, name: GatewayName) -> GatewayInstance | None:
         """Its present boot."""
