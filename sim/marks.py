@@ -26,8 +26,8 @@ from pathlib import Path
 from types import CodeType, FunctionType
 
 import gossipsa
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.states import TRANSITIONS, Event
 from sim.mutations.mutation import patched
 
@@ -91,9 +91,9 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
         line = _find(mark)
         by_path.setdefault(line.path, {})[line.number] = mark
     changed: list[tuple[FunctionType, CodeType]] = []
-    step = Cases._step
+    step = ClientContexts._step
 
-    def noting_step(cases: Cases, case: Case, event: Event) -> bool:
+    def noting_step(cases: ClientContexts, case: ClientContext, event: Event) -> bool:
         if (case.state, event) in entries:
             reached.add(entries[case.state, event])
         return step(cases, case, event)
@@ -104,7 +104,7 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
                 changed.append((function, function.__code__))
                 function.__globals__[_NOTE] = reached.add
                 function.__code__ = code
-        with patched(Cases, "_step", noting_step if entries else step):
+        with patched(ClientContexts, "_step", noting_step if entries else step):
             yield reached
     finally:
         for function, code in reversed(changed):

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import OthersClaims
+from gossipsa.core.failover.client_context import OthersClaims
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
@@ -55,9 +55,9 @@ class JointRules(Part):
     def before_slots(self, *, now_ns: int) -> None:
         """Before further clients are installed or offered."""
         for client in self._replicator.index.take_came():
-            if (ours := self._cases.ours(client)) is not None:
+            if (ours := self._contexts.ours(client)) is not None:
                 self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
-        for case in self._cases.take_changed():
+        for case in self._contexts.take_changed():
             self._adoption.release_if_lost(case)  # J1
             self._ceilings.use_known(case, now_ns)  # J2
             rival = case.whereabouts.to_ask
@@ -66,15 +66,15 @@ class JointRules(Part):
                 self._reclaim.ask(case, rival, now_ns=now_ns)
             if case.claims is not None and not self._is_of_copy(case.client, case.claims):
                 case.forget_claims()
-            self._cases.close_if_over(case)  # J9
+            self._contexts.close_if_over(case)  # J9
 
     def before_copies(self, *, now_ns: int) -> None:
         """Before replicas are told what is new."""
-        for case in self._cases.changed():
+        for case in self._contexts.changed():
             if (twin := case.take_twin()) is not None:  # J5
                 self._end_twin(twin, now_ns)
         for client in self._replicator.take_succeeded():
-            if (ours := self._cases.ours(client)) is not None:
+            if (ours := self._contexts.ours(client)) is not None:
                 self._announcer.tell_former(client)  # J6
                 # mark: found-client-announced
                 self._newcomers.came(client)
@@ -85,7 +85,7 @@ class JointRules(Part):
     def after_copies(self, *, now_ns: int) -> None:
         """When it is known which lanes they got."""
         for client in self._replicator.take_short_of_lanes():
-            if (ours := self._cases.ours(client)) is not None and not ours.is_contested:  # J8
+            if (ours := self._contexts.ours(client)) is not None and not ours.is_contested:  # J8
                 self._rekeys.schedule(client, now_ns=now_ns)
 
     def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:

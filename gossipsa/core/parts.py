@@ -13,7 +13,7 @@ from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.coordinator import Coordinator
@@ -83,7 +83,7 @@ class Parts:
         self.has_joined = False
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
-        self.cases = Cases(replicator)
+        self.cases = ClientContexts(replicator)
         self.anti_entropy = Audits(
             auditor=Auditor(
                 replicator=replicator,

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from gossipsa.core.failover import conflict, redirect
-from gossipsa.core.failover.case import Case
 from gossipsa.core.failover.claims import Claims
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.dead_gateways import LeftGateways
 from gossipsa.core.failover.message_id_sync import MessageIdSync
@@ -85,19 +85,19 @@ def _keep_old_keys(store: RecordStore, copy: Any) -> ClientRecord | None:
     return None if is_rekeyed else _PUT(store, copy)
 
 
-def _claim_without_asking(claims: Claims, case: Case, now_ns: int) -> None:
+def _claim_without_asking(claims: Claims, case: ClientContext, now_ns: int) -> None:
     attempt, record = case.attempt, claims._store.get(case.client)
     assert record is not None
     attempt.epoch = Epoch(record.epoch.counter + 1, claims._me.boot)
     attempt.ranges = claims._numbers.free_ranges(record)
-    claims._cases.fire(case, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
+    claims._contexts.fire(case, Event.CLAIM_WON if attempt.ranges else Event.FAILED, now_ns=now_ns)
 
 
-def _redirect_and_take(takeovers: Takeovers, case: Case, now_ns: int) -> None:
+def _redirect_and_take(takeovers: Takeovers, case: ClientContext, now_ns: int) -> None:
     _SEND_REDIRECT(takeovers, case, now_ns)
     if case.state is State.REDIRECTING and (sent := case.attempt.redirect) is not None:
         sent.answered_message_id = sent._message_ids[0]
-        takeovers._cases.fire(case, Event.ANSWERED, now_ns=now_ns)
+        takeovers._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
 
 
 def _place_once(replicator: Replicator, shards: Any, *, alive: Any, **more: Any) -> int:

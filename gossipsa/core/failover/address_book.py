@@ -130,14 +130,14 @@ class AddressBook(Part):
 
     def _note_awaited(self) -> None:
         """Add the clients whose takeover may outlast their home's restart, and drop those given up."""
-        for client in [each for each in self._awaited if self._cases.being_taken(each) is None]:
+        for client in [each for each in self._awaited if self._contexts.being_taken(each) is None]:
             home = self._homes.get(self._awaited.pop(client))
             if home is not None and client in home.held and client not in self._replicator:
                 del home.held[client]
                 home.is_current = False
         new = (
             kept
-            for case in self._cases.takeovers()
+            for case in self._contexts.takeovers()
             if case.client not in self._awaited and not case.attempt.consented
             if case.state is State.HELD or self._peers.is_alive(case.attempt.owner)
             if (kept := self._store.peek(case.client)) is not None and kept.virtual_addresses

@@ -17,8 +17,8 @@ from itertools import islice
 import msgspec
 
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import REMEMBERED_MAX
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.installing import Removals
@@ -219,7 +219,7 @@ class Adoption(Part):
                 continue
             if self._is_owned(record):
                 continue
-            if is_present and not self._cases.is_leaving(client) and not self._has_moved_on(record):
+            if is_present and not self._contexts.is_leaving(client) and not self._has_moved_on(record):
                 self._own(record, now_ns)
                 spis = (child.inbound_spi for child in record.state.children)
                 counters += [self._counters.pop(spi) for spi in spis if spi in self._counters]
@@ -241,7 +241,7 @@ class Adoption(Part):
         if not self.has_settled or not self._callers:
             return
         callers, self._callers = self._callers, {}
-        found = [case.client for case in self._cases.all_ours() if _was_found(case)]
+        found = [case.client for case in self._contexts.all_ours() if _was_found(case)]
         for caller, lost in callers.items():
             if not lost and now_ns < self._finding_until_ns:
                 # mark: redirects-of-any-client-noted
@@ -249,7 +249,7 @@ class Adoption(Part):
             for client in lost or found:
                 yield caller, client
 
-    def callers_of(self, case: Case, *, now_ns: int) -> tuple[GatewayInstance, ...]:
+    def callers_of(self, case: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
         """The same of a client that is new to us: it may have been there before, and have no record."""
         return tuple(self._callers_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
@@ -267,19 +267,19 @@ class Adoption(Part):
         Args:
             is_here: it speaks to us. Where there are no copies it is called from here once more.
         """
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is not None and case.record.epoch == epoch:
             case.installed.lose()
             self.release_if_lost(case)
             if is_here and not self._replicator.keeps_copies:
                 self._forsaken[client] = None
 
-    def release_if_lost(self, case: Case) -> None:
+    def release_if_lost(self, case: ClientContext) -> None:
         """A client that nothing here serves, if there is a copy by now."""
         # mark: release-after-first-copy
         if case.installed.is_lost and case.owned.acknowledged_by():
             # mark: lost-client-released
-            self._release([self._cases.disown(case, is_released=True)])
+            self._release([self._contexts.disown(case, is_released=True)])
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
         """To which addresses clients speak that were released since the last call, and who has copies."""
@@ -288,7 +288,7 @@ class Adoption(Part):
 
     def _take_back(self, client: ClientId, now_ns: int) -> None:
         """Nothing serves a client, and nobody else has its record: it is called as if it had brought that."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is None or not case.installed.is_lost:
             return
         record, taken = case.record, case.whereabouts.taken
@@ -296,7 +296,7 @@ class Adoption(Part):
             # One that offered it, and has not heard that it came, would wait for that.
             # mark: client-left-to-former-owner
             self._notices.leave_to(taken, taken.owner)
-        self._cases.disown(case)
+        self._contexts.disown(case)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
         brought = record.as_brought()
         self._store.put(RecordCopy(record=brought))
@@ -372,7 +372,7 @@ class Adoption(Part):
             self._coordinator.takeovers.superseded(record.client, None, now_ns=now_ns)
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
-        case = self._cases.own(adopted, former=self._holders(record))
+        case = self._contexts.own(adopted, former=self._holders(record))
         ike_sa = record.state.ike_sa
         case.installed.adopt(ike_sa, now_ns)
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
@@ -427,7 +427,7 @@ class Adoption(Part):
     def _is_accounted_for(self, client: ClientId) -> bool:
         """True if what is here of a client is of a takeover under way, or being deleted: an earlier boot left
         nothing, or it had failed."""
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         return case is not None and (case.state in INSTALLED or case.is_leaving)
 
     def _release(self, records: Iterable[ClientRecord]) -> None:
@@ -472,7 +472,7 @@ class Adoption(Part):
                 self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
 
 
-def _was_found(case: Case) -> bool:
+def _was_found(case: ClientContext) -> bool:
     """True for a client that an earlier boot may have left here, with a record or without. One that has just
     connected looks the same for a moment: to call it back does no harm."""
     record = case.record

@@ -11,7 +11,7 @@ heard at work.
 
 from __future__ import annotations
 
-from gossipsa.core.failover.case import Attempt, Case
+from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
@@ -49,22 +49,22 @@ class Claims(Part):
         """How long each holder took to answer last: who has much to do is slow, and not gone."""
         self._at_work_until_ns: dict[GatewayName, int] = {}
         """Of takers of very many clients."""
-        self._cases.attach(self, "claims")
+        self._contexts.attach(self, "claims")
 
     # Ours
 
-    def _claim(self, case: Case, now_ns: int) -> None:
+    def _claim(self, case: ClientContext, now_ns: int) -> None:
         attempt, record = case.attempt, self._store.get(case.client)
         assert record is not None
         if self._store.is_unfit(case.client):
-            self._cases.fire(case, Event.UNFIT, now_ns=now_ns)
+            self._contexts.fire(case, Event.UNFIT, now_ns=now_ns)
             return
         address = record.state.ike_sa.local.address
         local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
         attempt.claim(self._whom_to_ask(attempt, record), with_address=local_address)
         if not attempt.asked:
-            self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+            self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
             return
         ceilings = (CeilingClaim(outbound_spi=spi, ceiling=each.last) for spi, each in attempt.ranges.items())
         claim = ClientClaim(client=case.client, epoch=attempt.epoch, ceilings=tuple(ceilings))
@@ -73,7 +73,7 @@ class Claims(Part):
             self._notices.claim(name, claim, owner=attempt.owner)
             longest_ns = max(longest_ns, self._peers.round_trip_ns(name), self._answer_ns.get(name, 0))
         attempt.claim_sent(now_ns)
-        self._cases.wait(case, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
+        self._contexts.wait(case, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
     def _whom_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
         """The other holders that are live; all gateways that are, once the record may have been overtaken."""
@@ -86,7 +86,7 @@ class Claims(Part):
     def hear_answers(self, sender: GatewayInstance, message: AnswerClaims, *, now_ns: int) -> None:
         self._hear_at_work(sender.gateway, now_ns)
         for answer in message.answers:
-            case = self._cases.being_taken(answer.client)
+            case = self._contexts.being_taken(answer.client)
             if case is None or case.attempt.epoch != answer.claimed:
                 continue
             self._note_answer_time(case.attempt, sender.gateway, now_ns)
@@ -95,29 +95,29 @@ class Claims(Part):
             if answer.verdict is Verdict.GRANTED:
                 self._stop_waiting_for(case, sender.gateway, now_ns)
             elif answer.verdict is Verdict.OWNER_ALIVE:
-                self._cases.fire(case, Event.CLAIM_DEFERRED, now_ns=now_ns)
+                self._contexts.fire(case, Event.CLAIM_DEFERRED, now_ns=now_ns)
             else:
                 self._yield_to(case, sender.gateway, answer.known, now_ns)
 
     def holder_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It answers no more."""
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             self._stop_waiting_for(case, name, now_ns)
 
-    def _stop_waiting_for(self, case: Case, name: GatewayName, now_ns: int) -> None:
+    def _stop_waiting_for(self, case: ClientContext, name: GatewayName, now_ns: int) -> None:
         if case.state is State.CLAIMING and case.attempt.stop_waiting_for(name):
-            self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+            self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
 
-    def _go_on_unanswered(self, case: Case, now_ns: int) -> None:
+    def _go_on_unanswered(self, case: ClientContext, now_ns: int) -> None:
         """Holders that do not answer are dropped, not awaited (rule R3)."""
         if any(now_ns < self._at_work_until_ns.get(name, 0) for name in case.attempt.asked):
             # A little at a time: once it has answered, others that keep silent are not awaited for its sake.
-            self._cases.wait(case, until_ns=now_ns + self._settings.claim_wait_ns)
+            self._contexts.wait(case, until_ns=now_ns + self._settings.claim_wait_ns)
             return
         for name in case.attempt.asked:
             self._note_answer_time(case.attempt, name, now_ns)
         self._outbox.report("claim-unanswered", client=case.client, count=len(case.attempt.asked))
-        self._cases.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+        self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
 
     def _hear_at_work(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
         if has_many or now_ns < self._at_work_until_ns.get(name, 0):
@@ -125,12 +125,12 @@ class Claims(Part):
 
     def _note_answer_time(self, attempt: Attempt, name: GatewayName, now_ns: int) -> None:
         """A holder took so long to answer, or has not answered yet."""
-        longest_ns = max(_ANSWER_MAX_NS, self._cases.claimed * _WORK_MAX_NS)
+        longest_ns = max(_ANSWER_MAX_NS, self._contexts.claimed * _WORK_MAX_NS)
         self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
-    def _yield_to(self, case: Case, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
+    def _yield_to(self, case: ClientContext, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
         case.attempt.yield_to(rival, epoch)
-        self._cases.fire(case, Event.OUTBID, now_ns=now_ns)
+        self._contexts.fire(case, Event.OUTBID, now_ns=now_ns)
 
     # Those of others
 
@@ -150,22 +150,22 @@ class Claims(Part):
         """These clients did not answer it."""
         for version in message.versions:
             self._numbers.claim_ended(version.client, version.epoch)
-            case = self._cases.being_taken(version.client)
+            case = self._contexts.being_taken(version.client)
             if case is not None and case.attempt.rival == sender.gateway:
                 self._take_turn_again(case, now_ns)
 
     def rival_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Whatever a gateway was taking over, it takes over no more."""
         self._at_work_until_ns.pop(name, None)
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             if case.attempt.rival == name:
                 case.attempt.rival_lost()
                 self._take_turn_again(case, now_ns)
 
-    def _take_turn_again(self, case: Case, now_ns: int) -> None:
+    def _take_turn_again(self, case: ClientContext, now_ns: int) -> None:
         """What IKE daemon or kernel refuse each replica tries once, and then it is held."""
         if not case.attempt.failure:
-            self._cases.fire(case, Event.RIVAL_ENDED, now_ns=now_ns)
+            self._contexts.fire(case, Event.RIVAL_ENDED, now_ns=now_ns)
 
     def _tell_of_releases(self, sender: GatewayInstance, message: Claim) -> None:
         """Whoever claims a client that we have released has heard of that. Another replica may not have, and
@@ -203,7 +203,7 @@ class Claims(Part):
             return Verdict.GRANTED, claim.epoch
         if record.epoch >= claim.epoch:
             return Verdict.OUTBID, record.epoch
-        case = self._cases.being_taken(claim.client)
+        case = self._contexts.being_taken(claim.client)
         if record.owner != sender.gateway and not (case is not None and case.attempt.released):
             if self._peers.is_alive(record.owner):
                 # It may have told the claimer that it has nothing of the client, and not know that we wait.
@@ -214,7 +214,7 @@ class Claims(Part):
                 # The claimer knows nothing of this owner, and has not asked its IKE daemon.
                 return Verdict.OWNER_ALIVE, record.epoch
         if case is None:
-            case = self._cases.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
+            case = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
         elif case.state in PAST_CLAIM or (case.state is State.CLAIMING and case.attempt.epoch > claim.epoch):
             return Verdict.OUTBID, case.attempt.epoch
         elif case.attempt.promised > claim.epoch and case.attempt.rival not in (None, sender.gateway):

@@ -22,8 +22,8 @@ from enum import Enum
 import msgspec
 
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Case, Rival
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import ClientContext, Rival
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.part import Part, Shared
@@ -43,7 +43,7 @@ PATIENCE_NS = 3_000 * _MS
 """A client that says nothing for so long after a conflict came up is the rival's."""
 
 
-class Whose(Enum):
+class ResolvedOwner(Enum):
     """Who has a client that another gateway owns too, under a higher epoch than ours."""
 
     TARGETS = "we have offered it to them"
@@ -55,27 +55,27 @@ class Whose(Enum):
     CONNECTED_TWICE = "we do not hear it on this connection, and they may not on theirs"
 
 
-def whose(case: Case, rival: Rival, *, now_ns: int) -> Whose:
+def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> ResolvedOwner:
     """The merge rule of ownership. Our own consent counts most, then the client's word, then who hears it,
     then the epoch."""
     # A connection of the client's own making is not what we offered.
     if case.state in AT_TARGET and case.handover.target == rival.holder and rival.connection is None:
-        return Whose.TARGETS
+        return ResolvedOwner.TARGETS
     has_obeyed_them = obeyed_later(rival.obeyed, case.record.obeyed)
     if has_obeyed_them is not None:
-        return Whose.THEIRS if has_obeyed_them else Whose.OURS
+        return ResolvedOwner.THEIRS if has_obeyed_them else ResolvedOwner.OURS
     is_heard = _is_heard(case, now_ns)
     other = rival.connection if not rival.is_same else None
     if is_heard and other is not None and case.whereabouts.heard_beside == other.client:
-        return Whose.BOTH
+        return ResolvedOwner.BOTH
     # Under two ids each is told that the other one's epoch is higher: both would yield.
     if is_heard or case.is_contested or rival.is_same:
-        return Whose.CONTESTED
-    return Whose.UNHEARD if _has_one_ike_sa(case, rival) else Whose.CONNECTED_TWICE
+        return ResolvedOwner.CONTESTED
+    return ResolvedOwner.UNHEARD if _has_one_ike_sa(case, rival) else ResolvedOwner.CONNECTED_TWICE
 
 
 class Conflicts(Part):
-    """Does what `whose` says, and waits for the client's word where that has to decide."""
+    """Does what `resolve_owner` says, and waits for the client's word where that has to decide."""
 
     def __init__(
         self, shared: Shared, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
@@ -86,37 +86,37 @@ class Conflicts(Part):
         self._removals = removals
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 
-    def meet(self, case: Case, rival: Rival, *, now_ns: int) -> bool:
+    def meet(self, case: ClientContext, rival: Rival, *, now_ns: int) -> bool:
         """Somebody owns a client of ours under a higher epoch.
 
         Returns:
             True if we yielded; False if the client stays, or we wait for its word.
         """
-        match whose(case, rival, now_ns=now_ns):
-            case Whose.TARGETS:
+        match resolve_owner(case, rival, now_ns=now_ns):
+            case ResolvedOwner.TARGETS:
                 case.handover.taken_by(rival, case.record)
-                self._cases.fire(case, Event.TAKEN, now_ns=now_ns)
-            case Whose.OURS:
+                self._contexts.fire(case, Event.TAKEN, now_ns=now_ns)
+            case ResolvedOwner.OURS:
                 self.overtake(case, rival, now_ns=now_ns)
-            case Whose.THEIRS:
+            case ResolvedOwner.THEIRS:
                 self.give_up(case, rival, now_ns=now_ns, is_certain=True)
-            case Whose.UNHEARD:
+            case ResolvedOwner.UNHEARD:
                 self.give_up(case, rival, now_ns=now_ns)
-            case Whose.CONNECTED_TWICE:
+            case ResolvedOwner.CONNECTED_TWICE:
                 case.whereabouts.note_heard_beside(None)
                 self._have_asked(case, rival)
-            case Whose.CONTESTED:
+            case ResolvedOwner.CONTESTED:
                 self._wait_for_its_word(case, rival, now_ns)
         return not case.is_ours
 
-    def hear(self, case: Case, *, now_ns: int) -> None:
+    def hear(self, case: ClientContext, *, now_ns: int) -> None:
         """An owned client proved that it speaks to us: by authentic ESP or IKE."""
         case.whereabouts.hear(now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
 
-    def hear_claim(self, case: Case, rival: Rival, *, now_ns: int) -> None:
+    def hear_claim(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """Somebody wants a client that we own: tell it, above whatever epoch it knows of if we can.
 
         While the client has yet to decide between us and another owner, who may have died since, what it said
@@ -129,7 +129,7 @@ class Conflicts(Part):
 
     def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
         """Another gateway leaves the client to us."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         contest = case.whereabouts.contest if case is not None else None
         # mark: rekey-after-rival-yields
         if case is not None and contest is not None and contest.rival.gateway == gateway:
@@ -138,7 +138,7 @@ class Conflicts(Part):
             self._rekeys.replace_keys(case, now_ns=now_ns)
 
     def overtake(
-        self, case: Case, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
+        self, case: ClientContext, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
     ) -> None:
         """The client is here: our epoch goes above the rival's.
 
@@ -157,7 +157,7 @@ class Conflicts(Part):
         # The rival may have taken the client, and may die before it hears of us: what it left is told to its
         # next boot.
         lost = record.succeeded_by(rival.gateway, rival.epoch)
-        self._cases.own(
+        self._contexts.own(
             lost.succeeded_by(self._me.gateway, Epoch.above(counter, self._me.boot)), former=former
         )
         # The rival's route may outlive the rival.
@@ -174,7 +174,7 @@ class Conflicts(Part):
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
 
-    def _tell_under_its_id(self, case: Case, rival: Rival) -> None:
+    def _tell_under_its_id(self, case: ClientContext, rival: Rival) -> None:
         if rival.connection is None:
             return
         if not rival.is_same:
@@ -182,7 +182,9 @@ class Conflicts(Part):
         ownership = Ownership.under_another_id(rival.connection, case.record)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
-    def give_up(self, case: Case, successor: Rival, *, is_certain: bool = False, now_ns: int) -> None:
+    def give_up(
+        self, case: ClientContext, successor: Rival, *, is_certain: bool = False, now_ns: int
+    ) -> None:
         """A higher epoch owns the client (rule R5): SAs go first, and no DELETE is sent.
 
         Args:
@@ -195,20 +197,20 @@ class Conflicts(Part):
             # The takeover takes out what it has put in.
             self._report_yielded(case)
             case.attempt.supersede()
-            self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+            self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
         else:
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
 
-    def disown(self, case: Case, successor: Rival, *, now_ns: int) -> ClientRecord:
+    def disown(self, case: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
         """A higher epoch owns the client, which has yet to be taken out. Returns our last record."""
         self._report_yielded(case)
-        return self._cases.disown(case, successor=successor.gateway, now_ns=now_ns)
+        return self._contexts.disown(case, successor=successor.gateway, now_ns=now_ns)
 
-    def _report_yielded(self, case: Case) -> None:
+    def _report_yielded(self, case: ClientContext) -> None:
         self._outbox.report("client-yielded", client=case.client)
         self._settle(case)
 
-    def _wait_for_its_word(self, case: Case, rival: Rival, now_ns: int) -> None:
+    def _wait_for_its_word(self, case: ClientContext, rival: Rival, now_ns: int) -> None:
         contest = case.whereabouts.contest
         if contest is None:
             self._outbox.report("owner-contested", client=case.client, gateway=rival.gateway)
@@ -221,7 +223,7 @@ class Conflicts(Part):
         elif contest.rival.epoch < rival.epoch:
             case.whereabouts.contest_with(rival, contest.since_ns)
 
-    def _yield_silent(self, case: Case, now_ns: int) -> None:
+    def _yield_silent(self, case: ClientContext, now_ns: int) -> None:
         contest = case.whereabouts.contest
         if contest is None:
             return
@@ -231,18 +233,18 @@ class Conflicts(Part):
         else:
             self._have_asked(case, contest.rival)
 
-    def _have_asked(self, case: Case, rival: Rival) -> None:
+    def _have_asked(self, case: ClientContext, rival: Rival) -> None:
         """It is, as soon as it can be (rule J3)."""
         case.whereabouts.queue_check(rival)
-        self._cases.note_changed(case)
+        self._contexts.note_changed(case)
 
-    def _settle(self, case: Case) -> None:
+    def _settle(self, case: ClientContext) -> None:
         """The client has decided, or need not."""
         case.whereabouts.end_contest()
         self._deadlines.cancel(Due.CONTEST, case)
 
 
-def _has_one_ike_sa(case: Case, rival: Rival) -> bool:
+def _has_one_ike_sa(case: ClientContext, rival: Rival) -> bool:
     """False if the rival has another connection, or we have replaced the IKE_SA on which the client obeyed
     it. A gateway that stood still answers a rekey late: a client that took the answer hears nobody else."""
     if rival.connection is not None and not rival.is_same:
@@ -252,6 +254,6 @@ def _has_one_ike_sa(case: Case, rival: Rival) -> bool:
     return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
 
 
-def _is_heard(case: Case, now_ns: int) -> bool:
+def _is_heard(case: ClientContext, now_ns: int) -> bool:
     heard_ns = case.whereabouts.heard_ns
     return heard_ns is not None and now_ns - heard_ns <= RECENT_NS

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import FRESH_NS, Conflicts
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.route_generations import RouteGenerations
@@ -55,14 +55,14 @@ class Connections(Part):
         self._looked_ns = 0
         self.route_generations = RouteGenerations(shared)
 
-    def served_here(self, record: ClientRecord) -> Iterator[Case]:
+    def served_here(self, record: ClientRecord) -> Iterator[ClientContext]:
         """Owned clients that may have taken the place of another connection of their peer, or lost it."""
         for client in self._replicator.index.of_peer(record.state):
-            case = self._cases.ours(client)
+            case = self._contexts.ours(client)
             if case is not None and client != record.client and may_be_one(case.record.state, record.state):
                 yield case
 
-    def look_at_peer(self, case: Case, *, now_ns: int) -> None:
+    def look_at_peer(self, case: ClientContext, *, now_ns: int) -> None:
         """Something is new of an owned client: looks at whatever else is here of its peer."""
         self._note_networks(case.record)
         others = self._store.predecessors(case.record)
@@ -71,7 +71,7 @@ class Connections(Part):
             return
         self._note(case, self._rivals_of(case.record))
         for other in others:
-            if (called := self._cases.being_taken(other.client)) is not None:
+            if (called := self._contexts.being_taken(other.client)) is not None:
                 self._takeovers.call_quietly(called, now_ns=now_ns)
         if case.installed.found_ns is None:
             # It has just connected, or answered. Of one that was found again that is not known.
@@ -83,7 +83,7 @@ class Connections(Part):
                 # mark: found-client-claimed
                 self._claim(other, case.record)
 
-    def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[Case]:
+    def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[ClientContext]:
         """Who had an IKE_SA of ours under another id is gone. Returns the clients that stay with it."""
         staying = [case for case in self.served_here(record) if case.record.state.shares_ike_sa(record.state)]
         for case in staying:
@@ -107,7 +107,7 @@ class Connections(Part):
                     self._end(record, case.record, now_ns)
                     break
 
-    def spoke(self, case: Case, *, is_new: bool = False, now_ns: int) -> None:
+    def spoke(self, case: ClientContext, *, is_new: bool = False, now_ns: int) -> None:
         """An owned client sent something by IKE: what it was before is nobody's to take over.
 
         Args:
@@ -174,14 +174,14 @@ class Connections(Part):
         and no copy of either record is anywhere to show it."""
         if other.obeyed is None or other.connection is not None:
             return
-        case = self._cases.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
+        case = self._contexts.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
         if case is not None:
             # mark: owner-matched-by-ike-sa
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
             rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
-    def is_same(self, case: Case, other: Ownership) -> bool:
+    def is_same(self, case: ClientContext, other: Ownership) -> bool:
         """True if another gateway is known to have the very same connection under another id."""
         if other.connection is None:
             return False
@@ -190,7 +190,7 @@ class Connections(Part):
         kept = self._store.get(other.connection.client)
         return kept is not None and kept.state.shares_ike_sa(case.record.state)
 
-    def may_both_live(self, case: Case, other: ClientId) -> bool:
+    def may_both_live(self, case: ClientContext, other: ClientId) -> bool:
         """True if an owned client is not to be given up to a gateway that has another connection of its peer.
 
         A peer that has several here may have made one more, or one in place of any of these: the IKE daemon
@@ -213,7 +213,7 @@ class Connections(Part):
         owner = GatewayInstance(record.owner, record.epoch.boot)
         self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
 
-    def _note(self, case: Case, others: tuple[ClientRecord, ...]) -> None:
+    def _note(self, case: ClientContext, others: tuple[ClientRecord, ...]) -> None:
         """What else was known of the peer when a client came."""
         taken, whereabouts = case.whereabouts.taken, case.whereabouts
         if whereabouts.older or whereabouts.beside:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Case
 from gossipsa.core.failover.claims import Claims
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
@@ -64,22 +64,22 @@ class Coordinator(Part):
 
     def state_of(self, client: ClientId) -> State | None:
         """None for a client that is not being taken over."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is None:
             return State.WAITING if client in self._dead_gateways else None
         return case.state
 
     def states(self) -> Iterator[tuple[ClientId, State]]:
         """All clients that are."""
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             yield case.client, case.state
         for client in self._dead_gateways:
-            if self._cases.being_taken(client) is None:
+            if self._contexts.being_taken(client) is None:
                 yield client, State.WAITING
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
         """To which address those speak, their replicas, and how many; but for who was called in vain."""
-        begun = {case.client: case.attempt.held_until_ns is None for case in self._cases.takeovers()}
+        begun = {case.client: case.attempt.held_until_ns is None for case in self._contexts.takeovers()}
         clients = [client for client, is_untried in begun.items() if is_untried]
         copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
         copies += self._dead_gateways.unbegun_copies(but=begun)
@@ -92,7 +92,7 @@ class Coordinator(Part):
 
     def count_states(self) -> Counter[State]:
         """Of clients that have a copy here. Those that wait may be very many, and are not looked at."""
-        begun = [case for case in self._cases.takeovers() if case.client in self._store]
+        begun = [case for case in self._contexts.takeovers() if case.client in self._store]
         counts = Counter(case.state for case in begun)
         by_owner = Counter(case.attempt.owner for case in begun)
         counts[State.WAITING] += self._dead_gateways.count_unbegun(by_owner)
@@ -113,14 +113,14 @@ class Coordinator(Part):
     def tick(self, *, now_ns: int) -> None:
         """Whatever is due. Never fails for being called early."""
         for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, now_ns=now_ns):
-            record = self._store.get(client) if self._cases.being_taken(client) is None else None
+            record = self._store.get(client) if self._contexts.being_taken(client) is None else None
             if record is not None:
                 self.takeovers.begin(record, is_our_turn=True, now_ns=now_ns)
         self.takeovers.tick(now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Ends a run of the core: hands out slots, and sends what was gathered."""
-        for record in self._cases.take_released():
+        for record in self._contexts.take_released():
             if not self._is_leaving:
                 # mark: former-owner-stands-by
                 self.takeovers.stand_by(record, now_ns=now_ns)
@@ -134,7 +134,7 @@ class Coordinator(Part):
         that we left goes on in our place."""
         self._is_leaving = True
         self._dead_gateways.forget_all()
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             # mark: leaving-ends-takeovers
             if case.state is not State.ACTIVATING:
                 self.takeovers.superseded(case.client, None, now_ns=now_ns)
@@ -154,7 +154,7 @@ class Coordinator(Part):
         """It learns of a client of its own that may obey us: we may die meanwhile."""
         self._dead_gateways.forget(name)
         idle = []
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             attempt = case.attempt
             if attempt.owner != name or attempt.released or attempt.consented:
                 continue
@@ -164,14 +164,14 @@ class Coordinator(Part):
             may_obey = case.state is State.REDIRECTING or (case.state is State.REMOVING and not attempt.over)
             if may_obey and attempt.redirect is not None:
                 self._notices.tell_of_call(case, name, OfferOutcome.CALLED)
-            self._cases.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
 
     def _leave_to_living_owner(self, client: ClientId, now_ns: int) -> None:
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         is_idle = case is not None and case.state in _IDLE and not case.attempt.released
         if case is not None and is_idle and self._peers.is_live(case.attempt.owner):
-            self._cases.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
         """It said goodbye: its clients are not to be taken over, though it may have been suspected."""
@@ -207,26 +207,26 @@ class Coordinator(Part):
     def address_came(self, address: IpAddress, *, now_ns: int) -> None:
         """Clients that speak to it hear nobody else: whoever was before us lets go of them."""
         self._dead_gateways.order_anew()
-        idle = [case.client for case in self._cases.takeovers() if case.state in _IDLE]
+        idle = [case.client for case in self._contexts.takeovers() if case.state in _IDLE]
         idle.sort(key=self._store.activity, reverse=True)
         self._backlog.begin(partial(self._take_at, address), idle, now_ns=now_ns)
 
     def _take_at(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
-        case, kept = self._cases.being_taken(client), self._store.peek(client)
+        case, kept = self._contexts.being_taken(client), self._store.peek(client)
         if case is None or kept is None or kept.address != address:
             return
         if case.state is State.WAITING:
             self.takeovers.take_turn(case, now_ns)
         elif case.state in _IDLE:
-            self._cases.fire(case, Event.RETRY_DUE, now_ns=now_ns)
+            self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
     def address_left(self, address: IpAddress, *, now_ns: int) -> None:
         """Nobody hears us from there, or ever did: the next taker need not wait for us."""
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             redirect = case.attempt.redirect
             # mark: refused-address-ends-redirects
             if case.state is State.REDIRECTING and redirect and redirect.local.address == address:
-                self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+                self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
 
     # Clients that are given to us
 
@@ -241,7 +241,7 @@ class Coordinator(Part):
             record = self._store.get(version.client)
             if record is None or record.owner != sender.gateway or record.epoch > version.epoch:
                 continue
-            case = self._cases.being_taken(version.client) or self.takeovers.begin(record, now_ns=now_ns)
+            case = self._contexts.being_taken(version.client) or self.takeovers.begin(record, now_ns=now_ns)
             self.takeovers.released(case, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
@@ -278,7 +278,7 @@ class Coordinator(Part):
 
     def _accept(self, sender: GatewayInstance, offer: Offer, now_ns: int) -> bool:
         """Begins, or goes on with, a planned move; False if we lack what it needs."""
-        case = self._cases.being_taken(offer.client)
+        case = self._contexts.being_taken(offer.client)
         if case is not None:
             # mark: consented-takeover-checked
             return case.attempt.consented and case.attempt.base == offer.epoch
@@ -294,20 +294,20 @@ class Coordinator(Part):
 
     # Results of effects
 
-    def _under_way(self, client: ClientId, epoch: Epoch) -> Case | None:
+    def _under_way(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
         """The client for whose takeover something was done, if that is under way still."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         return case if case is not None and case.attempt.epoch == epoch else None
 
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (case := self._under_way(client, epoch)) is not None:
             if case.state is State.ACTIVATING:
                 case.installed.late_install_done()
-            self._cases.fire(case, Event.INSTALLED, now_ns=now_ns)
+            self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (case := self._under_way(client, epoch)) is not None:
-            self._cases.fire(case, Event.ACTIVATED, now_ns=now_ns)
+            self._contexts.fire(case, Event.ACTIVATED, now_ns=now_ns)
 
     def removed(
         self, client: ClientId, epoch: Epoch, counters: tuple[SaCounters, ...], *, now_ns: int
@@ -316,7 +316,7 @@ class Coordinator(Part):
         # It may have obeyed us, unheard or not yet heard: then they count when it is installed again.
         # mark: counters-kept-after-removal
         self._store.received_here(client, counters)
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is None:
             return
         attempt, provisional = case.attempt, case.installed.provisional
@@ -329,7 +329,7 @@ class Coordinator(Part):
             update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
             self._notices.close_windows(attempt.owner, update)
         if attempt.epoch == epoch:
-            self._cases.fire(case, Event.REMOVED, now_ns=now_ns)
+            self._contexts.fire(case, Event.REMOVED, now_ns=now_ns)
 
     def failed(self, client: ClientId, epoch: Epoch, reason: str, *, now_ns: int) -> bool:
         """Something that may have been for a takeover of ours could not be done.
@@ -346,14 +346,16 @@ class Coordinator(Part):
 
     def ike_daemon_began_anew(self) -> None:
         """It has lost the clients that are yet to answer. The kernel has their SAs, and so they may."""
-        for case in self._cases.takeovers():
+        for case in self._contexts.takeovers():
             if case.state is State.REDIRECTING:
                 # mark: lost-by-ike-daemon
                 case.installed.ike_daemon_restarted()
 
     # What clients say
 
-    def ike_received(self, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> list[Case]:
+    def ike_received(
+        self, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+    ) -> list[ClientContext]:
         """Perhaps a client's answer, or a word of a client that is held. Returns who has answered.
 
         Where an authentic message came from is where the client is (RFC 7296 section 2.23): it may have
@@ -361,26 +363,28 @@ class Coordinator(Part):
         """
         answered, spis = [], IkeSpis(header.spi_i, header.spi_r)
         self.takeovers.late_rekeys.ike_received(spis, data, now_ns=now_ns)
-        for case in self._cases.listening_on(spis):
+        for case in self._contexts.listening_on(spis):
             redirect = case.attempt.redirect
             if not header.is_response:
                 self._hear_request(case, header, data, source, now_ns)
             elif case.state is State.REDIRECTING and redirect is not None:
                 if redirect.hear(data):
                     redirect.remote = source
-                    self._cases.fire(case, Event.ANSWERED, now_ns=now_ns)
+                    self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
                     answered.append(case)
                 elif redirect.refusal is not None:
-                    self._cases.fire(case, Event.REFUSED, now_ns=now_ns)
+                    self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
         return answered
 
-    def _hear_request(self, case: Case, header: Header, data: bytes, source: Endpoint, now_ns: int) -> None:
+    def _hear_request(
+        self, case: ClientContext, header: Header, data: bytes, source: Endpoint, now_ns: int
+    ) -> None:
         attempt, record = case.attempt, self._store.get(case.client)
         if record is None or not is_recent_request(header, data, record.state.ike_sa):
             return
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
-        self._cases.fire(case, Event.CLIENT_SPOKE, now_ns=now_ns)
+        self._contexts.fire(case, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
             self.takeovers.call_now(record.state.ike_sa.spis, now_ns=now_ns)

@@ -22,7 +22,7 @@ Such a client is out of step with the target until it gives its IKE_SA up; the l
 
 from __future__ import annotations
 
-from gossipsa.core.failover.case import Case, Handover
+from gossipsa.core.failover.client_context import ClientContext, Handover
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import Part, Shared
@@ -64,18 +64,18 @@ class Handovers(Part):
         self._removals = removals
         self._used_message_ids = used_message_ids
         self._reclaim = calls_back
-        self._chosen: dict[ClientId, Case] = {}
+        self._chosen: dict[ClientId, ClientContext] = {}
         self._offers: dict[GatewayName, list[Offer]] = {}
 
-        self._cases.attach(self, "handovers")
+        self._contexts.attach(self, "handovers")
 
     def __len__(self) -> int:
         """Clients that are to be moved, or being moved, or not quite gone."""
-        return self._cases.moving + len(self._removals)
+        return self._contexts.moving + len(self._removals)
 
     def may_try(self, client: ClientId, *, now_ns: int) -> bool:
         """False for a client with which something is being done, or that stayed not long ago."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is None or case.state is not State.OURS:
             return False
         stayed_ns = case.whereabouts.stayed_ns
@@ -83,20 +83,20 @@ class Handovers(Part):
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
         """Wants an owned client moved, unless that is under way. False if it has yet to be served here."""
-        case = self._cases.open(client)
+        case = self._contexts.open(client)
         if case.state is State.OURS:
             self._chosen[client] = case
-            self._cases.begin_move(case, Handover(target), Event.MOVE_WANTED, now_ns=now_ns)
+            self._contexts.begin_move(case, Handover(target), Event.MOVE_WANTED, now_ns=now_ns)
         return case.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:
         """Those that have not begun stay. What has begun goes on: only the client can end it."""
         for case in tuple(self._chosen.values()):
-            self._cases.fire(case, Event.CANCELLED, now_ns=now_ns)
+            self._contexts.fire(case, Event.CANCELLED, now_ns=now_ns)
 
     def gateway_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It failed, left, or began anew without what it was doing."""
-        for case in self._cases.moves():
+        for case in self._contexts.moves():
             if case.handover.target.gateway == name:
                 self._lose_target(case, now_ns)
         self._reclaim.taker_lost(name, now_ns=now_ns)
@@ -104,7 +104,7 @@ class Handovers(Part):
     def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
         """Of a target to our offers; or of a gateway that has called a client which we did not offer."""
         for answer in message.answers:
-            case = self._cases.open(answer.client)
+            case = self._contexts.open(answer.client)
             handover = case.in_move
             if case.is_ours and answer.remote is not None:
                 # mark: client-roamed-during-reclaim
@@ -120,29 +120,29 @@ class Handovers(Part):
     def finish(self, *, now_ns: int) -> None:
         """Ends a run of the core: begins what may begin, and sends offers."""
         while self._chosen and self._reclaim.has_room:
-            self._cases.fire(next(iter(self._chosen.values())), Event.SLOT_FREE, now_ns=now_ns)
+            self._contexts.fire(next(iter(self._chosen.values())), Event.SLOT_FREE, now_ns=now_ns)
         for name, offers in self._offers.items():
             for part in in_parts(offers):
                 self._outbox.send(name, OfferClients(offers=part))
         self._offers.clear()
 
-    def _hear_target(self, case: Case, answer: OfferAnswer, now_ns: int) -> None:
+    def _hear_target(self, case: ClientContext, answer: OfferAnswer, now_ns: int) -> None:
         match answer.outcome:
             case OfferOutcome.ACCEPTED:
-                self._cases.fire(case, Event.ACCEPTED, now_ns=now_ns)
+                self._contexts.fire(case, Event.ACCEPTED, now_ns=now_ns)
             case OfferOutcome.REFUSED:
-                self._cases.fire(case, Event.REFUSED, now_ns=now_ns)
+                self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
             case OfferOutcome.GAVE_UP:
                 case.handover.note_next_message_id(answer.next_message_id)
-                self._cases.fire(case, Event.GAVE_UP, now_ns=now_ns)
+                self._contexts.fire(case, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
                 case.handover.target_serves()
-                self._cases.fire(case, Event.SERVING, now_ns=now_ns)
+                self._contexts.fire(case, Event.SERVING, now_ns=now_ns)
 
-    def _dequeue(self, case: Case) -> None:
+    def _dequeue(self, case: ClientContext) -> None:
         del self._chosen[case.client]
 
-    def _reserve(self, case: Case, now_ns: int) -> None:
+    def _reserve(self, case: ClientContext, now_ns: int) -> None:
         handover = case.handover
         handover.begin(now_ns)
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
@@ -152,44 +152,44 @@ class Handovers(Part):
             handover.reserve(reserved, is_applied=case.ike_sa.message_id_initiator == known)
         self._offer(case, now_ns)
 
-    def _offer(self, case: Case, now_ns: int) -> None:
+    def _offer(self, case: ClientContext, now_ns: int) -> None:
         handover, record = case.handover, case.record
         if handover.reserved is not None and not (
             handover.is_reserved and handover.target in case.owned.acknowledged_by()
         ):
             # It does not know yet which message IDs are left to it.
-            self._cases.wait(case, until_ns=now_ns + _RECORD_NS)
+            self._contexts.wait(case, until_ns=now_ns + _RECORD_NS)
             return
         handover.offer(record.epoch)
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
         self._offers.setdefault(handover.target.gateway, []).append(offer)
-        self._cases.wait(case, until_ns=now_ns + _OFFER_REPEAT_NS)
+        self._contexts.wait(case, until_ns=now_ns + _OFFER_REPEAT_NS)
 
-    def _offer_again(self, case: Case, now_ns: int) -> None:
+    def _offer_again(self, case: ClientContext, now_ns: int) -> None:
         handover = case.handover
         if now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
             self._lose_target(case, now_ns)
         # mark: unoffered-move-expires
         elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
-            self._cases.fire(case, Event.REFUSED, now_ns=now_ns)
+            self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
         else:
             self._offer(case, now_ns)
 
-    def _await_target(self, case: Case, _: int) -> None:
-        self._cases.wait(case, until_ns=case.handover.began_ns + _TARGET_PATIENCE_NS)
+    def _await_target(self, case: ClientContext, _: int) -> None:
+        self._contexts.wait(case, until_ns=case.handover.began_ns + _TARGET_PATIENCE_NS)
 
-    def _lose_target(self, case: Case, now_ns: int) -> None:
-        self._cases.fire(case, Event.TARGET_LOST, now_ns=now_ns)
+    def _lose_target(self, case: ClientContext, now_ns: int) -> None:
+        self._contexts.fire(case, Event.TARGET_LOST, now_ns=now_ns)
 
-    def _let_go(self, case: Case, now_ns: int) -> None:
+    def _let_go(self, case: ClientContext, now_ns: int) -> None:
         handover = case.handover
         assert handover.left is not None
-        self._cases.wait(case, until_ns=now_ns + _LEAVING_NS)
+        self._contexts.wait(case, until_ns=now_ns + _LEAVING_NS)
         self._conflicts.disown(case, handover.left[1], now_ns=now_ns)
         if handover.serves:
-            self._cases.fire(case, Event.SERVING, now_ns=now_ns)
+            self._contexts.fire(case, Event.SERVING, now_ns=now_ns)
         self._outbox.report("client-handed-over", client=case.client, gateway=handover.target.gateway)
 
-    def _take_out(self, case: Case, _: int) -> None:
+    def _take_out(self, case: ClientContext, _: int) -> None:
         assert case.handover.left is not None
         self._removals.take_out(case, *case.handover.left)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
@@ -37,7 +37,7 @@ class Installs(Part):
         self._numbers = numbers
         self._ike_port = shared.settings.ike_port
 
-    def install(self, case: Case, record: ClientRecord, *, remote: Endpoint) -> bool:
+    def install(self, case: ClientContext, record: ClientRecord, *, remote: Endpoint) -> bool:
         """False if the record is of no use here. Nothing is installed yet if the attempt is a quiet one.
 
         Args:
@@ -76,7 +76,7 @@ class Installs(Part):
             self._put_in(case, record, state)
         return True
 
-    def _check_inbound_spis(self, case: Case, state: ClientState) -> None:
+    def _check_inbound_spis(self, case: ClientContext, state: ClientState) -> None:
         """Charon draws them from 2^28, each for itself: of some thousand clients, one has that of a client
         here. The kernel keeps the first SA, which would get the other one's numbers, and be deleted with it.
 
@@ -84,13 +84,13 @@ class Installs(Part):
             CallerError: it has to go to another gateway, or wait until one of the two is rekeyed.
         """
         for child in state.children:
-            for client, other in self._cases.states_with_inbound_spi(child.inbound_spi):
+            for client, other in self._contexts.states_with_inbound_spi(child.inbound_spi):
                 if client != case.client and other.ike_sa.local.address == state.ike_sa.local.address:
                     raise CallerError(
                         f"another client on this gateway already uses inbound SPI {child.inbound_spi:08x}"
                     )
 
-    def commit(self, case: Case, *, now_ns: int) -> None:
+    def commit(self, case: ClientContext, *, now_ns: int) -> None:
         """A client has answered: owns it under the epoch of the attempt, and has it activated."""
         newest = self._store.take(case.client)
         assert newest is not None
@@ -114,7 +114,7 @@ class Installs(Part):
         former = (record.owner, *(holder.gateway for holder in (*record.replicas, *newest.replicas)))
         if attempt.may_be_overtaken:
             former += self._peers.live()
-        self._cases.own(taken, former=former)
+        self._contexts.own(taken, former=former)
         case.owned.in_use = dict(attempt.ranges)
         case.installed.block_keys(
             key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
@@ -135,7 +135,7 @@ class Installs(Part):
             )
         )
 
-    def _catch_up(self, case: Case, newest: ClientRecord) -> None:
+    def _catch_up(self, case: ClientContext, newest: ClientRecord) -> None:
         """Installs a client that has answered, if it was called quietly; anew, if it has other CHILD_SAs by
         now, or is elsewhere."""
         attempt, installed = case.attempt, case.installed
@@ -157,7 +157,7 @@ class Installs(Part):
             self._put_in(case, record, state)
 
     # mark: late-rekey-applied
-    def _rekeyed(self, case: Case, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
+    def _rekeyed(self, case: ClientContext, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
         """The client rekeyed at its owner while we told it to come: its newest record, if that is of use.
 
         An owner that was taken for dead and lives has granted us numbers of the new keys; else they are
@@ -174,7 +174,7 @@ class Installs(Part):
         attempt.use_numbers(ranges)
         return newest
 
-    def _put_in(self, case: Case, record: ClientRecord, state: ClientState) -> None:
+    def _put_in(self, case: ClientContext, record: ClientRecord, state: ClientState) -> None:
         """`state` is the record's, with our own address."""
         attempt, numbers = case.attempt, []
         for child in state.children:
@@ -193,7 +193,7 @@ class Installs(Part):
                 )
             )
         case.installed.install(state)
-        self._cases.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
+        self._contexts.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
         attempt.use_record(record)
         self._outbox.do(
             InstallClient(
@@ -229,7 +229,7 @@ class Removals(Part):
         """Those whose owner is known."""
         return self._count
 
-    def take_out(self, case: Case, record: ClientRecord, successor: Rival) -> None:
+    def take_out(self, case: ClientContext, record: ClientRecord, successor: Rival) -> None:
         """Deletes what kernel and IKE daemon have of a client, as our last record has it."""
         self._await_numbers(case, successor)
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
@@ -237,11 +237,11 @@ class Removals(Part):
     def release(self, record: ClientRecord) -> None:
         """The same of one that whoever has a copy may take."""
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
-        self._cases.open(record.client).installed.release(record)
+        self._contexts.open(record.client).installed.release(record)
 
     def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
         """The client was taken out, or could not be: its owner learns the last numbers, if there are any."""
-        installed = self._cases.open(client).installed
+        installed = self._contexts.open(client).installed
         if installed.successor is not None:
             self._close_windows(client, installed.successor, counters)
             self._count -= 1
@@ -249,10 +249,10 @@ class Removals(Part):
 
     def succeeded(self, client: ClientId, owner: Rival) -> None:
         """A client that may have been ours has another owner."""
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         if case is None or (released := case.installed.take_released()) is None:
             return
-        self._cases.note_changed(case)
+        self._contexts.note_changed(case)
         # mark: owner-told-of-release
         if owner.epoch < released.epoch:
             # We had taken the client from it, and nobody else is left to say so.
@@ -264,7 +264,7 @@ class Removals(Part):
             # mark: windows-closed-after-address-move
             self._close_windows(client, owner, released.counters)
 
-    def _await_numbers(self, case: Case, successor: Rival) -> None:
+    def _await_numbers(self, case: ClientContext, successor: Rival) -> None:
         self._count += case.installed.successor is None
         case.installed.leave_to(successor)
 

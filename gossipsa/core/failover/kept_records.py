@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import Removals
@@ -61,7 +61,7 @@ class KeptRecords(Part):
             if self._me not in record.replicas:
                 # It waited for an earlier boot of ours, and so did the lanes with it (rule R2).
                 continue
-            case = self._cases.ours(record.client)
+            case = self._contexts.ours(record.client)
             if case is not None:
                 if record.epoch < case.record.epoch:
                     self._announcer.tell(sender.gateway, record.client)
@@ -162,7 +162,7 @@ class KeptRecords(Part):
         if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
             # Nobody whom we could tell, or yield to.
             return False
-        case = self._cases.ours(ownership.client)
+        case = self._contexts.ours(ownership.client)
         if case is not None and not self._yields(case, sender, ownership, now_ns):
             return False
         if ownership.owner == self._me.gateway:
@@ -189,7 +189,9 @@ class KeptRecords(Part):
         """Somebody believes that a client is another gateway's than our copy says."""
         self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
 
-    def _yields(self, case: Case, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
+    def _yields(
+        self, case: ClientContext, sender: GatewayInstance, ownership: Ownership, now_ns: int
+    ) -> bool:
         """True if a client of ours was given up to whom a gateway names as its owner."""
         rival = Rival(
             ownership.owner,

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.failover.case import Attempt, Case
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import Part, Shared
@@ -48,7 +48,7 @@ class LateRekeys(Part):
         """The probed client, by the IKE_SA of its probe."""
         self._deadlines.on(Due.LATE_REKEY, self._send)
 
-    def hear_of_record(self, case: Case, record: ClientRecord, *, now_ns: int) -> None:
+    def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Starts a probe if a record of a lower epoch has a successor of an owned client's IKE_SA."""
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
         if not _has_unknown_successor(case.record.state, record.state):
@@ -78,12 +78,12 @@ class LateRekeys(Part):
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Sends the probe that was waiting for the path test to this IKE_SA's client, if there is one."""
-        if (case := self._cases.ours(self._clients.get(spis))) is not None:
+        if (case := self._contexts.ours(self._clients.get(spis))) is not None:
             self._send(case, now_ns)
 
     def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
         """Reinstalls a client if the message is its answer to a probe."""
-        case = self._cases.ours(self._clients.get(spis))
+        case = self._contexts.ours(self._clients.get(spis))
         if case is None or not self._probes[case.client].redirect.hear(data):
             return
         probe = self._end(case)
@@ -91,7 +91,7 @@ class LateRekeys(Part):
             # mark: reinstalled-after-late-rekey
             self._reinstall(case, probe, now_ns)
 
-    def _send(self, case: Case, now_ns: int) -> None:
+    def _send(self, case: ClientContext, now_ns: int) -> None:
         if case.client not in self._probes:
             return
         redirect = self._probes[case.client].redirect
@@ -106,13 +106,13 @@ class LateRekeys(Part):
             self._outbox.do(effect)
         self._deadlines.set(Due.LATE_REKEY, case, now_ns + wait_ns)
 
-    def _end(self, case: Case) -> _Probe:
+    def _end(self, case: ClientContext) -> _Probe:
         probe = self._probes.pop(case.client)
         del self._clients[probe.redirect.spis]
         self._deadlines.cancel(Due.LATE_REKEY, case)
         return probe
 
-    def _reinstall(self, case: Case, probe: _Probe, now_ns: int) -> None:
+    def _reinstall(self, case: ClientContext, probe: _Probe, now_ns: int) -> None:
         """Takes the client over from ourselves, with the former owner's SAs.
 
         Giving up ownership burns our lanes, so the CHILD_SAs are rekeyed before any ESP is sent. As in a
@@ -125,15 +125,15 @@ class LateRekeys(Part):
             gateway=probe.record.owner,
             detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
-        ours = self._cases.disown(case, is_released=True)
+        ours = self._contexts.disown(case, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
         self._store.put(RecordCopy(record=_with_sas_of(ours, probe)))
         record = self._store.get(ours.client)
         assert record is not None
         attempt = Attempt.after_late_rekey(record, redirect)
         self._numbers.choose(attempt, record)
-        self._cases.begin_takeover(ours.client, attempt, now_ns=now_ns)
-        self._cases.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
+        self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
+        self._contexts.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:

@@ -25,8 +25,8 @@ Each side takes the other one's requests in the order of their message IDs (RFC 
 
 from __future__ import annotations
 
-from gossipsa.core.failover.case import Case, IkeWindow
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import ClientContext, IkeWindow
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.used_message_ids import (
     LEFT_OUT_MAX,
@@ -56,20 +56,20 @@ class MessageIdSync(Part):
     def __init__(self, shared: Shared, *, used_message_ids: UsedMessageIds) -> None:
         super().__init__(shared)
         self._used_message_ids = used_message_ids
-        self._ignored: list[Case] = []
+        self._ignored: list[ClientContext] = []
         """Those of which the IKE daemon is to be told at the end of this run."""
         self._deadlines.on(Due.UNANSWERED, self._make_up_for_lost)
         self._deadlines.on(Due.IGNORED, lambda case, _: self._ignored.append(case))
 
     # What the IKE daemon does
 
-    def restoring(self, case: Case, ike_sa: IkeSa) -> None:
+    def restoring(self, case: ClientContext, ike_sa: IkeSa) -> None:
         """The IKE daemon, started anew, is given a client. What the one before it asked last may be lost."""
         # mark: last-request-may-be-missed
         if ike_sa.message_id_initiator:
             case.track_window(IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator))
 
-    def found(self, case: Case, *, now_ns: int) -> None:
+    def found(self, case: ClientContext, *, now_ns: int) -> None:
         """The IKE daemon tells of a client that is new to us. One without CHILD_SAs that we could know was
         there before us, and is asked to rekey them."""
         ike_sa = case.ike_sa
@@ -78,7 +78,7 @@ class MessageIdSync(Part):
             case.track_window(IkeWindow(ike_sa=ike_sa.spis, first_asked=asked, answered=asked, is_found=True))
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _REKEY_OF_ALL_NS)
 
-    def has(self, case: Case) -> None:
+    def has(self, case: ClientContext) -> None:
         """The IKE daemon has a client from its record."""
         ike_sa, before = case.ike_sa, case.window
         is_found = before is not None and before.is_found
@@ -96,7 +96,7 @@ class MessageIdSync(Part):
         if case.whereabouts.taken is None and case.record.state.is_bare:
             self._ask_again(case)
 
-    def asks(self, case: Case, *, now_ns: int) -> None:
+    def asks(self, case: ClientContext, *, now_ns: int) -> None:
         """The IKE daemon is about to ask a client something, and will tell us later."""
         window = case.window
         if window is None and expected_when_found(case) is not None:
@@ -107,7 +107,7 @@ class MessageIdSync(Part):
         if window is not None:
             window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
 
-    def changed(self, case: Case, *, now_ns: int) -> None:
+    def changed(self, case: ClientContext, *, now_ns: int) -> None:
         """The IKE daemon tells of a client: perhaps that it has asked it something."""
         if case.installed.found_asking is not None:
             _doubt_left_out(case, case.installed.found_asking, now_ns)
@@ -127,7 +127,7 @@ class MessageIdSync(Part):
         ):
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
 
-    def _ask_again(self, case: Case) -> None:
+    def _ask_again(self, case: ClientContext) -> None:
         """Told a message ID, the IKE daemon put off what it was asking until it has something else to ask."""
         if case.is_contested:
             return
@@ -143,7 +143,7 @@ class MessageIdSync(Part):
 
     # What the client says
 
-    def hear(self, case: Case, header: Header, data: bytes, *, now_ns: int) -> None:
+    def hear(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
         """An IKE message of it arrived."""
         ike_sa, window = case.ike_sa, case.window
         if header.is_response:
@@ -160,7 +160,9 @@ class MessageIdSync(Part):
                 window.note_resent(None)
                 self._used_message_ids.leap(case, now_ns=now_ns)
 
-    def hear_from(self, case: Case, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> None:
+    def hear_from(
+        self, case: ClientContext, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+    ) -> None:
         """It is where its requests come from (RFC 7296 section 2.23)."""
         if source != case.remote and is_recent_request(header, data, case.ike_sa):
             # mark: client-heard-at-new-address
@@ -168,7 +170,7 @@ class MessageIdSync(Part):
             # mark: outstanding-requests-follow-client
             self._used_message_ids.begin_again(case, now_ns=now_ns)
 
-    def _hear_answer(self, case: Case, window: IkeWindow, message_id: int, now_ns: int) -> None:
+    def _hear_answer(self, case: ClientContext, window: IkeWindow, message_id: int, now_ns: int) -> None:
         if window.first_asked is not None and message_id >= window.first_asked:
             window.stop_doubting()
             self._deadlines.cancel(Due.UNANSWERED, case)
@@ -179,7 +181,7 @@ class MessageIdSync(Part):
 
     # What is done about it
 
-    def _make_up_for_lost(self, case: Case, now_ns: int) -> None:
+    def _make_up_for_lost(self, case: ClientContext, now_ns: int) -> None:
         window = case.window
         if window is None or window.first_asked is None:
             return
@@ -224,7 +226,7 @@ class MessageIdSync(Part):
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
 
 
-def _begin(case: Case, now_ns: int) -> IkeWindow:
+def _begin(case: ClientContext, now_ns: int) -> IkeWindow:
     """Of a client that was in step so far, and answers in a moment if the IKE daemon is asking it."""
     window = IkeWindow(
         ike_sa=case.ike_sa.spis,
@@ -236,7 +238,7 @@ def _begin(case: Case, now_ns: int) -> IkeWindow:
     return window
 
 
-def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
+def _doubt_left_out(case: ClientContext, by_record: SentRequest, now_ns: int) -> None:
     """An IKE daemon that is ahead of an adopted record has asked the client something, or left message IDs
     out for a move. Then it has asked one more at most, which cannot be answered."""
     ahead = case.ike_sa.message_id_initiator - by_record.message_id
@@ -250,13 +252,13 @@ def _doubt_left_out(case: Case, by_record: SentRequest, now_ns: int) -> None:
             window.doubt_skipped(range(by_record.message_id, by_record.message_id + RESERVED))
 
 
-def _may_be_answered(case: Case) -> bool:
+def _may_be_answered(case: ClientContext) -> bool:
     """True if the IKE daemon waits for an answer that can come. It asks a client that has roamed where that
     is no more, until it takes the client's own requests."""
     return case.is_asked and case.remote == case.ike_sa.remote
 
 
-def _is_ignored(case: Case, message_id: int) -> bool:
+def _is_ignored(case: ClientContext, message_id: int) -> bool:
     """True for a request that the IKE daemon does not take, and has no answer to."""
     expected, window = case.ike_sa.message_id_responder, case.window
     by_record = window.expected if window is not None else expected_when_found(case)

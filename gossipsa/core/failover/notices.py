@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.model.failover_messages import (
     AnswerOffers,
     Claim,
@@ -50,13 +50,13 @@ class Notices:
         """What our kernel received last of its client."""
         self._last_numbers.setdefault(owner, []).append(update)
 
-    def tell_of_call(self, case: Case, owner: GatewayName, outcome: OfferOutcome) -> None:
+    def tell_of_call(self, case: ClientContext, owner: GatewayName, outcome: OfferOutcome) -> None:
         """The same of a takeover, with the message ID that the client expects after our call."""
         attempt = case.attempt
         next_message_id = attempt.redirect.next_message_id if attempt.redirect is not None else 0
         self.tell_owner(owner, case.client, attempt.base, outcome, next_message_id)
 
-    def leave_called_to(self, case: Case, owner: GatewayName) -> None:
+    def leave_called_to(self, case: ClientContext, owner: GatewayName) -> None:
         """The client of a takeover may have obeyed us, unheard: its owner finds out, and calls it back."""
         if case.attempt.told and not case.attempt.consented:
             self.tell_of_call(case, owner, OfferOutcome.GAVE_UP)

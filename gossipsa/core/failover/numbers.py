@@ -23,8 +23,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from gossipsa.core.failover.case import Attempt, Case, OthersClaims
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import Attempt, ClientContext, OthersClaims
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.failover_messages import ClientClaim
@@ -50,7 +50,7 @@ class TakerNumbers(Part):
         Args:
             record: our copy, before its ceilings are raised to those.
         """
-        case = self._cases.open(claim.client)
+        case = self._contexts.open(claim.client)
         claims = case.claims
         if claims is None or not _explain(claims, record):
             claims = case.begin_claims(record)
@@ -58,7 +58,7 @@ class TakerNumbers(Part):
 
     def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
         """The client did not answer the claimer, which sent it nothing."""
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         if case is not None and case.claims is not None:
             case.claims.end(epoch)
 
@@ -86,7 +86,7 @@ class TakerNumbers(Part):
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
         """Numbers in our lanes, above all that anybody sent, by outbound SPI. Some keys may have none."""
         ranges = {}
-        case = self._cases.get(record.client)
+        case = self._contexts.get(record.client)
         if case is not None and case.claims is not None and not _explain(case.claims, record):
             case.forget_claims()
         claims = case.claims if case is not None else None
@@ -138,7 +138,7 @@ class RaisedCeilings(Part):
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(case, event.outbound_spi, ceiling, now_ns)
 
-    def go_above_target(self, case: Case, *, now_ns: int) -> None:
+    def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """Above all numbers that the target of a planned move may have used: a range in its first lanes."""
         record = case.record
         for key in record.keys:
@@ -150,7 +150,7 @@ class RaisedCeilings(Part):
                     RekeyChild(client=record.client, state=record.state, outbound_spi=key.outbound_spi)
                 )
 
-    def use_known(self, case: Case, now_ns: int) -> None:
+    def use_known(self, case: ClientContext, now_ns: int) -> None:
         """Uses raised ceilings that every replica knows; one that does not answer is not awaited for ever."""
         raising = case.installed.raising
         if not raising:
@@ -165,7 +165,7 @@ class RaisedCeilings(Part):
         else:
             self._deadlines.cancel(Due.CEILING, case)
 
-    def _go_above(self, case: Case, outbound_spi: int, above: int, now_ns: int) -> bool:
+    def _go_above(self, case: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
         """Lets an outbound SA go on in lanes of ours above a number, once every replica knows (rule J2);
         False if there are none."""
         record, raising = case.record, case.installed.raising or {}
@@ -179,7 +179,7 @@ class RaisedCeilings(Part):
             return False
         self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
         case.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
-        self._cases.note_changed(case)
+        self._contexts.note_changed(case)
         return True
 
     def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
@@ -203,8 +203,8 @@ class RaisedCeilings(Part):
             )
         )
 
-    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> Case | None:
-        for case in self._cases.all_ours():
+    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> ClientContext | None:
+        for case in self._contexts.all_ours():
             state = case.record.state
             if any(
                 child.outbound_spi == outbound_spi and ends_of(child, state.ike_sa)[1] == destination
@@ -237,7 +237,7 @@ class PacedRekeys(Part):
         if self._settings.rekey_after_takeover:
             self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
 
-    def replace_keys(self, case: Case, *, now_ns: int) -> None:
+    def replace_keys(self, case: ClientContext, *, now_ns: int) -> None:
         """The IKE daemon has a client from its record, and is to replace the keys that others had.
 
         One before it may have died over that. Keys without which nothing can be sent come first.
@@ -264,7 +264,7 @@ class PacedRekeys(Part):
             return
         del self._waiting[client]
         self._next_ns = now_ns + self._settings.rekey_interval_ns
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is None:
             return
         self._request(case, now_ns)
@@ -277,7 +277,7 @@ class PacedRekeys(Part):
             self._requested[0][0] if self._requested else None,
         )
 
-    def _request(self, case: Case, now_ns: int) -> None:
+    def _request(self, case: ClientContext, now_ns: int) -> None:
         before = case.installed.rekeys_asked or {}
         asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(case.record)}
         case.installed.count_rekey_requests(asked)
@@ -298,7 +298,7 @@ class PacedRekeys(Part):
     def _report_overdue(self, now_ns: int) -> None:
         while self._requested and self._requested[0][0] <= now_ns:
             _, client, spi = self._requested.popleft()
-            case = self._cases.ours(client)
+            case = self._contexts.ours(client)
             if case is None or spi not in (case.installed.rekeys_asked or ()):
                 continue
             if any(key.outbound_spi == spi for key in case.record.keys):
@@ -308,7 +308,7 @@ class PacedRekeys(Part):
                 )
                 self._outbox.report("rekey-overdue", client=client, detail=detail)
 
-    def _replace_ike_sa(self, case: Case, now_ns: int) -> None:
+    def _replace_ike_sa(self, case: ClientContext, now_ns: int) -> None:
         if not _has_old_ike_sa(case):
             return
         if case.has_question:
@@ -317,7 +317,7 @@ class PacedRekeys(Part):
             self._outbox.do(RekeyIkeSa(client=case.client, state=case.record.state))
 
 
-def _has_old_ike_sa(case: Case) -> bool:
+def _has_old_ike_sa(case: ClientContext) -> bool:
     """True for the one that a client had when it came by its ticket: that has passed in the open, and others
     can open it."""
     taken = case.whereabouts.taken

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections, has_spoken
 from gossipsa.core.failover.coordinator import Coordinator
@@ -54,9 +54,9 @@ class OwnClients(Part):
                 of this gateway. Its record is lost if no replica was up during the restart. Without the
                 home, that gateway would lease the client's virtual IP again, and there would be no failback.
         """
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is None:
-            if client in self._store or self._cases.is_leaving(client):
+            if client in self._store or self._contexts.is_leaving(client):
                 # Put into our IKE daemon by a takeover that the client has not answered, or not yet gone.
                 return
             self._connected(client, state, home, now_ns)
@@ -95,10 +95,10 @@ class OwnClients(Part):
 
     def deleted(self, client: ClientId) -> None:
         """Its IKE_SA was deleted by either side."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is not None:
             self._unblock(case)
-            record = self._cases.disown(case)
+            record = self._contexts.disown(case)
             self._outbox.report("client-gone", client=client)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
@@ -111,7 +111,7 @@ class OwnClients(Part):
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
             if self._replicator.update_counters(client, tuple(entries)) and (
-                case := self._cases.ours(client)
+                case := self._contexts.ours(client)
             ):
                 self._conflicts.hear(case, now_ns=now_ns)
 
@@ -125,7 +125,7 @@ class OwnClients(Part):
         self._backlog.begin(self._restore, self._replicator.clients(), now_ns=now_ns)
 
     def _restore(self, client: ClientId, _: int) -> None:
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is not None:
             record = case.record
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
@@ -133,7 +133,7 @@ class OwnClients(Part):
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Somebody takes us for dead."""
         for claim in message.claims:
-            case = self._cases.ours(claim.client)
+            case = self._contexts.ours(claim.client)
             if case is not None:
                 self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
@@ -141,7 +141,7 @@ class OwnClients(Part):
         """The last numbers of clients that are ours: from the former owner, which was not dead, or from a
         replica that had their service address for a while."""
         for update in message.updates:
-            case = self._cases.ours(update.client)
+            case = self._contexts.ours(update.client)
             if case is None:
                 continue
             if case.whereabouts.former == sender:
@@ -156,7 +156,7 @@ class OwnClients(Part):
             )
 
     def _connected(self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int) -> None:
-        case = self._cases.create(client, state, home=home)
+        case = self._contexts.create(client, state, home=home)
         if not state.is_bare:
             # Else it may have been there before us, and have said nothing yet.
             self._conflicts.hear(case, now_ns=now_ns)
@@ -166,7 +166,7 @@ class OwnClients(Part):
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))
 
-    def _unblock(self, case: Case) -> None:
+    def _unblock(self, case: ClientContext) -> None:
         """Keys of which we had no number are replaced, or gone."""
         if case.installed.unusable:
             # mark: unusable-keys-replaced

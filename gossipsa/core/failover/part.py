@@ -8,7 +8,7 @@ from random import Random
 import msgspec
 
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -27,7 +27,7 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     settings: GatewaySettings
     peers: Members
     """The other gateways."""
-    cases: Cases
+    cases: ClientContexts
     """What is known of each client, and being done about it."""
     replicator: Replicator
     """The records that are ours."""
@@ -56,7 +56,7 @@ class Part:
         self._replicator = shared.replicator
         self._store = shared.store
         self._advertised_addresses = shared.told_addresses
-        self._cases = shared.cases
+        self._contexts = shared.cases
         self._deadlines = shared.cases.deadlines
         self._notices = shared.notices
         self._backlog = shared.backlog

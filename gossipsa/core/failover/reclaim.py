@@ -19,8 +19,8 @@ from functools import partial
 
 import msgspec
 
-from gossipsa.core.failover.case import Case, ForeignRedirect, Handover, Rival
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import ClientContext, ForeignRedirect, Handover, Rival
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.failover.part import Part, Shared
@@ -50,19 +50,21 @@ class Reclaim(Part):
         self._conflicts = conflicts
         self._used_message_ids = used_message_ids
         self._ceilings = ceilings
-        self._due: dict[ClientId, Case] = {}
+        self._due: dict[ClientId, ClientContext] = {}
         """Those whose time has come, and that wait for room."""
         self._deadlines.on(Due.CALL_BACK, lambda case, _: self._hurry(case))
-        self._cases.attach(self, "reclaims")
+        self._contexts.attach(self, "reclaims")
 
     @property
     def has_room(self) -> bool:
         """True if one more client may be moved, or called back."""
-        return self._cases.moving - self._cases.counts[State.CHOSEN] < self._settings.moves_at_once_max
+        return self._contexts.moving - self._contexts.counts[State.CHOSEN] < self._settings.moves_at_once_max
 
     # Who is called back
 
-    def hear_of_call(self, case: Case, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int) -> None:
+    def hear_of_call(
+        self, case: ClientContext, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int
+    ) -> None:
         """Word of a gateway that takes over, or took over, a client which we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
             case.note_open_call(ForeignRedirect(sender, answer.next_message_id))
@@ -86,7 +88,7 @@ class Reclaim(Part):
         now_ns: int,
     ) -> None:
         """A client may have obeyed a gateway that does not serve it: see `ForeignRedirect`."""
-        case = self._cases.open(client)
+        case = self._contexts.open(client)
         self._end_call(case, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
         # mark: reclaim-before-rekey
@@ -95,7 +97,7 @@ class Reclaim(Part):
 
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """It failed, left, or began anew: it will never say how its calls ended."""
-        for case in self._cases:
+        for case in self._contexts:
             call = case.open_call
             # mark: redirecting-gateway-lost
             if call is not None and call.taker.gateway == name:
@@ -107,17 +109,17 @@ class Reclaim(Part):
         self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
 
     def _call_if_asked(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         # mark: former-owner-may-have-reclaimed
         if case is not None and case.is_asked and former.gateway in case.record.former_owners:
             self.left_to_us(client, former, now_ns=now_ns)
 
-    def ask(self, case: Case, rival: Rival, *, now_ns: int) -> None:
+    def ask(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
         handover = case.in_move
         if handover is None:
             asking = Handover(rival.holder, rival=rival, is_called=False)
-            self._cases.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
+            self._contexts.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
         else:
             # It is asked already, or will be if the target does not take it.
             handover.meet(rival)
@@ -133,7 +135,7 @@ class Reclaim(Part):
                 self._deadlines.set(Due.CALL_BACK, case, now_ns + _ACTIVATION_NS)
                 continue
             call = case.take_ended_call()
-            self._cases.note_changed(case)
+            self._contexts.note_changed(case)
             if call is None or not case.is_ours or self._is_here(case, call):
                 continue
             # mark: reclaim-waits-for-conflict
@@ -143,9 +145,9 @@ class Reclaim(Part):
                 continue
             # mark: redirect-by-other-gateway-noted
             handover = Handover(call.taker, next_message_id=call.next_message_id)
-            self._cases.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
+            self._contexts.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
-    def _end_call(self, case: Case, call: ForeignRedirect) -> None:
+    def _end_call(self, case: ClientContext, call: ForeignRedirect) -> None:
         """The taker left the client to us. Of each taker the first word counts."""
         known = case.ended_call
         case.note_open_call(None)
@@ -162,24 +164,24 @@ class Reclaim(Part):
             # It was told to come, and is heard elsewhere: there is nothing to wait for.
             self._hurry(case)
 
-    def _hurry(self, case: Case) -> None:
+    def _hurry(self, case: ClientContext) -> None:
         self._deadlines.cancel(Due.CALL_BACK, case)
         self._due[case.client] = case
 
-    def _is_here(self, case: Case, call: ForeignRedirect) -> bool:
+    def _is_here(self, case: ClientContext, call: ForeignRedirect) -> bool:
         """True if we have called the client since, and it is here or out of reach; or have heard it."""
         if case.whereabouts.called_ns > call.ended_ns:
             return True
         since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
         return case.whereabouts.is_heard_since(since_ns) and not self._is_heard_anyway(case)
 
-    def _is_heard_anyway(self, case: Case) -> bool:
+    def _is_heard_anyway(self, case: ClientContext) -> bool:
         """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
         return self._advertised_addresses.is_service_address(case.ike_sa.local.address)
 
     # The call
 
-    def _recall(self, case: Case, now_ns: int) -> None:
+    def _recall(self, case: ClientContext, now_ns: int) -> None:
         handover, state = case.handover, case.record.state
         if handover.is_called:
             self._outbox.report(
@@ -213,20 +215,20 @@ class Reclaim(Part):
             self._used_message_ids.stay_here(case, message_ids, earlier, was_called=handover.is_called)
         )
         if handover.redirect is None:
-            self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
         # At once above all that may be tried: what our IKE daemon asks meanwhile must not be among it.
         handover.redirect.lead_to(end)
         self._send_redirect(case, now_ns)
 
-    def _send_redirect(self, case: Case, now_ns: int) -> None:
+    def _send_redirect(self, case: ClientContext, now_ns: int) -> None:
         handover = case.handover
         assert handover.redirect is not None
         # mark: reclaim-follows-client
         handover.redirect.remote = case.remote
         sending = handover.redirect.next_sending()
         if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
-            self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
         handover.queue_sending(requests)
@@ -238,34 +240,34 @@ class Reclaim(Part):
         """How often a client is asked that may be a rival's: one of two gateways gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
 
-    def _send_unsent(self, case: Case, *, until_ns: int) -> None:
+    def _send_unsent(self, case: ClientContext, *, until_ns: int) -> None:
         handover = case.handover
         assert handover.redirect is not None
         for effect in handover.redirect.as_effects(handover.take_unsent()):
             self._outbox.do(effect)
-        self._cases.wait(case, until_ns=until_ns)
+        self._contexts.wait(case, until_ns=until_ns)
 
     def activated(self, client: ClientId, *, now_ns: int) -> None:
         """Our IKE daemon has heard, or never will, which message ID is the next one."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is not None and case.in_move is not None:
             case.handover.reservation_applied()
             if case.handover.unsent is not None:
                 self._send_unsent(case, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
 
-    def call_now(self, case: Case, *, now_ns: int) -> None:
+    def call_now(self, case: ClientContext, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
         if case.state is State.RECALLING and case.handover.unsent is None:
             self._send_redirect(case, now_ns)
 
-    def ike_received(self, case: Case, data: bytes, *, now_ns: int) -> None:
+    def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
         """Perhaps the answer of a client that was told to stay."""
         if case.state is State.RECALLING and case.handover.redirect and case.handover.redirect.hear(data):
-            self._cases.fire(case, Event.ANSWERED, now_ns=now_ns)
+            self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
 
     # The end
 
-    def _keep(self, case: Case, now_ns: int) -> None:
+    def _keep(self, case: ClientContext, now_ns: int) -> None:
         handover, cause = case.handover, case.cause
         redirect, rival = handover.redirect, handover.rival
         # One that began anew has lost the client too, and one that is cut off may have left it to us.
@@ -299,14 +301,14 @@ class Reclaim(Part):
             # The client has yet to say whose it is.
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
-    def answered_late(self, case: Case, *, now_ns: int) -> None:
+    def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
         """A client that was called back in vain has heard it after all. Its record says so to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
         # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
 
 
-def _expected_by(case: Case, now_ns: int) -> Sequence[int]:
+def _expected_by(case: ClientContext, now_ns: int) -> Sequence[int]:
     """The message IDs that a client may expect, the likeliest first."""
     handover = case.handover
     first = max(handover.next_message_id, case.ike_sa.message_id_initiator)

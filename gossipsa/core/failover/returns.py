@@ -76,7 +76,7 @@ class Returns(Part):
         takeovers that have touched the client."""
         for client in clients:
             kept = self._store.peek(client)
-            case = self._cases.being_taken(client)
+            case = self._contexts.being_taken(client)
             if (
                 kept is not None
                 and kept.epoch.boot != owner.boot
@@ -89,7 +89,7 @@ class Returns(Part):
         still, and nobody else tells it. It adopts the client or releases it; our epoch, or the client's word,
         ends what it adopts."""
         for owned in clients:
-            case = self._cases.ours(owned.record.client) if name in owned.record.former_owners else None
+            case = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
             if case is not None:
                 yield self._as_served_by(name, case.whereabouts.taken or case.record)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable
 
-from gossipsa.core.failover.case import Case
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.model.effects import RouteClient
 from gossipsa.core.model.record import ClientRecord
@@ -51,7 +51,7 @@ class RouteGenerations(Part):
         ):
             self._recent.popitem(last=False)
 
-    def supersede(self, case: Case, others: Iterable[ClientRecord], *, now_ns: int) -> None:
+    def supersede(self, case: ClientContext, others: Iterable[ClientRecord], *, now_ns: int) -> None:
         """Make an owned client's routes win over those of the same peer's other connections.
 
         Args:
@@ -65,7 +65,7 @@ class RouteGenerations(Part):
         self.raise_to(case, max(generations, default=0))
         self.note(case.record, now_ns=now_ns)
 
-    def raise_to(self, case: Case, generation: int) -> None:
+    def raise_to(self, case: ClientContext, generation: int) -> None:
         """Give an owned client at least this route generation."""
         if self._replicator.raise_route_generation(case.client, generation):
             self._outbox.do(route_of(case.record))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.case import Attempt, Case
+from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
@@ -62,22 +62,22 @@ class Takeovers(Part):
         self._queue = InstallQueue()
         self._calling: dict[ClientId, int] = {}
         """Those that are being called, and have a slot still, and since when."""
-        self._quiet: dict[ClientId, Case] = {}
+        self._quiet: dict[ClientId, ClientContext] = {}
         self._answer_ns = 0
         """How long the last client took to answer: with many at once, they or we are slow."""
         self._answered_call_ns = -1
         """When that one was called."""
 
-        self._cases.attach(self, "takeovers")
+        self._contexts.attach(self, "takeovers")
 
     # Beginnings
 
-    def begin(self, record: ClientRecord, *, is_our_turn: bool = False, now_ns: int) -> Case:
+    def begin(self, record: ClientRecord, *, is_our_turn: bool = False, now_ns: int) -> ClientContext:
         """Begins with a client, which nearer replicas may take unless it is known to be our turn."""
-        case = self._cases.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
+        case = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
         turn_ns = 0 if is_our_turn else self._turn_ns(record)
         if turn_ns:
-            self._cases.wait(case, until_ns=now_ns + turn_ns)
+            self._contexts.wait(case, until_ns=now_ns + turn_ns)
         else:
             self.take_turn(case, now_ns)
         return case
@@ -95,8 +95,8 @@ class Takeovers(Part):
         # mark: twin-not-moved-here
         if self._is_served_here(record):
             return False
-        case = self._cases.begin_takeover(record.client, attempt, now_ns=now_ns)
-        self._cases.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
+        case = self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns)
+        self._contexts.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
         return True
 
     def stand_by(self, record: ClientRecord, *, now_ns: int) -> None:
@@ -106,7 +106,7 @@ class Takeovers(Part):
         copy is dropped when a new owner announces itself, or if a replica still lives when our turn comes. It
         has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
         """
-        is_known = record.client in self._store or self._cases.being_taken(record.client) is not None
+        is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
         address, told = record.state.ike_sa.local.address, self._advertised_addresses
@@ -125,7 +125,7 @@ class Takeovers(Part):
     @property
     def room(self) -> int:
         """How many more clients may be claimed now."""
-        return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - self._cases.claimed)
+        return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - self._contexts.claimed)
 
     @property
     def room_for_many(self) -> int:
@@ -153,44 +153,44 @@ class Takeovers(Part):
     @property
     def _slots(self) -> int:
         """How many clients are being moved."""
-        return self._cases.counts[State.INSTALLING] + len(self._calling)
+        return self._contexts.counts[State.INSTALLING] + len(self._calling)
 
     @property
     def _has_next(self) -> bool:
         """True if there is a slot, and somebody for it."""
         return bool(self._queue) and self._slots < self._settings.installs_at_once_max
 
-    def _line_up(self, queue: InstallQueue, case: Case) -> None:
+    def _line_up(self, queue: InstallQueue, case: ClientContext) -> None:
         queue.add(case.client, activity=self._store.activity(case.client))
 
-    def _enqueue(self, case: Case, _: int) -> None:
+    def _enqueue(self, case: ClientContext, _: int) -> None:
         self._line_up(self._queue, case)
 
-    def _dequeue(self, case: Case) -> None:
+    def _dequeue(self, case: ClientContext) -> None:
         self._queue.discard(case.client)
 
-    def _stop_awaiting_room(self, case: Case) -> None:
+    def _stop_awaiting_room(self, case: ClientContext) -> None:
         self._unclaimed.discard(case.client)
 
-    def _free_slot(self, case: Case) -> None:
+    def _free_slot(self, case: ClientContext) -> None:
         self._calling.pop(case.client, None)
 
     def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
         client = queue.first()
         assert client is not None
-        self._cases.fire(self._cases.open(client), event, now_ns=now_ns)
+        self._contexts.fire(self._contexts.open(client), event, now_ns=now_ns)
 
     # The way to a client that is ours
 
-    def _wait(self, case: Case, now_ns: int) -> None:
+    def _wait(self, case: ClientContext, now_ns: int) -> None:
         case.attempt.forget_rival()
         record = self._store.get(case.client)
         if record is None:
-            self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+            self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
         elif not self._leave_to_owner(case, now_ns):
             is_deferred = case.cause is Event.CLAIM_DEFERRED
             wait_ns = self._settings.claim_retry_ns if is_deferred else self._turn_ns(record)
-            self._cases.wait(case, until_ns=now_ns + wait_ns)
+            self._contexts.wait(case, until_ns=now_ns + wait_ns)
 
     def _turn_ns(self, record: ClientRecord) -> int:
         """How long a client is left to nearer replicas."""
@@ -199,7 +199,7 @@ class Takeovers(Part):
             return self._priority.former_owner_wait_ns(address)
         return self._priority.wait_ns(record.replicas, address)
 
-    def _take_turn_unless_others_do(self, case: Case, now_ns: int) -> None:
+    def _take_turn_unless_others_do(self, case: ClientContext, now_ns: int) -> None:
         """A client that no other replica has tried yet is left to a nearer one that is busy."""
         kept, until_ns = self._store.peek(case.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
@@ -208,18 +208,18 @@ class Takeovers(Part):
         if kept is not None and case.attempt.promised == kept.epoch:
             until_ns = self._priority.nearer_at_work_until_ns(case.attempt.owner, kept.replicas)
         if now_ns < until_ns:
-            self._cases.wait(case, until_ns=until_ns)
+            self._contexts.wait(case, until_ns=until_ns)
         else:
             self.take_turn(case, now_ns)
 
-    def take_turn(self, case: Case, now_ns: int) -> None:
+    def take_turn(self, case: ClientContext, now_ns: int) -> None:
         """Claims a client whose turn has come (claims.py), now or when there is room."""
         if self.room:
-            self._cases.fire(case, Event.TURN_CAME, now_ns=now_ns)
+            self._contexts.fire(case, Event.TURN_CAME, now_ns=now_ns)
         else:
             self._line_up(self._unclaimed, case)
 
-    def _install(self, case: Case, now_ns: int) -> None:
+    def _install(self, case: ClientContext, now_ns: int) -> None:
         attempt, record = case.attempt, self._store.get(case.client)
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
@@ -248,9 +248,9 @@ class Takeovers(Part):
         if not self._installs.install(case, record, remote=remote):
             self.failed(case, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
-        self._cases.listen(case, record.state.ike_sa.spis)
+        self._contexts.listen(case, record.state.ike_sa.spis)
         if attempt.is_quiet:
-            self._cases.fire(case, Event.INSTALLED, now_ns=now_ns)
+            self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
         else:
             self._try_way(attempt)
 
@@ -259,9 +259,9 @@ class Takeovers(Part):
         others = map(self._replicator.get, self._replicator.index.of_peer(record.state))
         return any(owned is not None and owned.record.state.shares_ike_sa(record.state) for owned in others)
 
-    def _is_called_already(self, case: Case, record: ClientRecord) -> bool:
+    def _is_called_already(self, case: ClientContext, record: ClientRecord) -> bool:
         """True if another takeover has the same IKE_SA: the client would obey both."""
-        others = self._cases.listening_on(record.state.ike_sa.spis)
+        others = self._contexts.listening_on(record.state.ike_sa.spis)
         return any(other is not case and other.state in INSTALLED for other in others)
 
     def _try_way(self, attempt: Attempt) -> None:
@@ -270,7 +270,7 @@ class Takeovers(Part):
             for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
                 self._outbox.do(effect)
 
-    def _redirect(self, case: Case, now_ns: int) -> None:
+    def _redirect(self, case: ClientContext, now_ns: int) -> None:
         attempt = case.attempt
         attempt.redirect_began(now_ns)
         self._calling[case.client] = now_ns
@@ -279,7 +279,7 @@ class Takeovers(Part):
         self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
         self._send_redirect(case, now_ns)
 
-    def _send_redirect(self, case: Case, now_ns: int) -> None:
+    def _send_redirect(self, case: ClientContext, now_ns: int) -> None:
         attempt, redirect = case.attempt, case.attempt.redirect
         assert redirect is not None
         # The gateway that has got its address in our place waits for us.
@@ -290,7 +290,7 @@ class Takeovers(Part):
         # A client that has a living owner is not kept in doubt for long.
         is_enough = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
         if sending is None or is_enough:
-            self._cases.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
         attempt.count_sending()
@@ -307,9 +307,9 @@ class Takeovers(Part):
                     SendRedirect(client=case.client, source=redirect.local, destination=remote, data=data)
                 )
         # To say it twice to those that are slow makes them slower.
-        self._cases.wait(case, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
+        self._contexts.wait(case, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
 
-    def _commit(self, case: Case, now_ns: int) -> None:
+    def _commit(self, case: ClientContext, now_ns: int) -> None:
         """The client answered: it is ours from here on, whatever comes."""
         if now_ns - case.attempt.called_ns <= _ANSWERED_WITHIN_NS:
             self._answer_ns = now_ns - case.attempt.called_ns
@@ -326,7 +326,7 @@ class Takeovers(Part):
                 return
             del self._calling[client]
 
-    def _serve(self, case: Case, _: int) -> None:
+    def _serve(self, case: ClientContext, _: int) -> None:
         attempt = case.attempt
         self._quiet.pop(case.client, None)
         if case.cause is Event.FAILED:
@@ -342,18 +342,18 @@ class Takeovers(Part):
 
     # The ways that lead elsewhere
 
-    def _yield(self, case: Case, now_ns: int) -> None:
+    def _yield(self, case: ClientContext, now_ns: int) -> None:
         assert case.attempt.rival is not None
         self._priority.claimed(case.attempt.owner, by=case.attempt.rival, now_ns=now_ns)
-        self._cases.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
+        self._contexts.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
 
-    def _give_back(self, case: Case, now_ns: int) -> None:
+    def _give_back(self, case: ClientContext, now_ns: int) -> None:
         """It had answered us, and is another gateway's all the same."""
         if case.is_ours:
-            self._cases.disown(case)
+            self._contexts.disown(case)
         self._remove(case, now_ns)
 
-    def _remove(self, case: Case, now_ns: int) -> None:
+    def _remove(self, case: ClientContext, now_ns: int) -> None:
         attempt, provisional = case.attempt, case.installed.provisional
         if case.cause in (Event.UNANSWERED, Event.FAILED):
             self._outbox.report("client-silent", client=case.client, gateway=attempt.owner)
@@ -361,18 +361,18 @@ class Takeovers(Part):
             refusal = _refusal_of(attempt)
             self._outbox.report("client-refused", client=case.client, gateway=attempt.owner, detail=refusal)
         if provisional is None:
-            self._cases.fire(case, Event.REMOVED, now_ns=now_ns)
+            self._contexts.fire(case, Event.REMOVED, now_ns=now_ns)
         else:
             self._outbox.do(RemoveClient(client=case.client, epoch=attempt.epoch, state=provisional))
 
-    def _hold(self, case: Case, now_ns: int) -> None:
+    def _hold(self, case: ClientContext, now_ns: int) -> None:
         attempt, record = case.attempt, self._store.get(case.client)
         is_served = attempt.consented and self._peers.is_live(attempt.owner)
         attempt.end_consent()
         if is_served or attempt.over or record is None:
             if is_served:
                 self._notices.tell_of_call(case, attempt.owner, OfferOutcome.GAVE_UP)
-            self._cases.fire(case, Event.ABANDONED, now_ns=now_ns)
+            self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
             if record is not None and (is_served or self._peers.is_alive(record.owner)):
                 # If it began anew, it was not returned a client that was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
@@ -384,8 +384,8 @@ class Takeovers(Part):
             # Nobody else can step in, and what the kernel refused it may take in a moment.
             held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
-        self._cases.wait(case, until_ns=min(now_ns + wait_ns, held_until_ns))
-        self._cases.listen(case, record.state.ike_sa.spis)
+        self._contexts.wait(case, until_ns=min(now_ns + wait_ns, held_until_ns))
+        self._contexts.listen(case, record.state.ike_sa.spis)
         if case.cause is Event.UNFIT:
             # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).
             return
@@ -397,12 +397,12 @@ class Takeovers(Part):
             detail = attempt.failure or _refusal_of(attempt)
             self._outbox.report("client-held", client=case.client, gateway=attempt.owner, detail=detail)
 
-    def _retry(self, case: Case, now_ns: int) -> None:
+    def _retry(self, case: ClientContext, now_ns: int) -> None:
         case.attempt.forget_failure()
         if not self._leave_to_owner(case, now_ns):
-            self._cases.fire(case, Event.RETRY_DUE, now_ns=now_ns)
+            self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
-    def _retry_or_give_up(self, case: Case, now_ns: int) -> None:
+    def _retry_or_give_up(self, case: ClientContext, now_ns: int) -> None:
         attempt = case.attempt
         if attempt.held_until_ns is None or now_ns < attempt.held_until_ns:
             self._retry(case, now_ns)
@@ -411,9 +411,9 @@ class Takeovers(Part):
         kept = self._store.peek(case.client)
         if kept is not None:
             self._store.drop(case.client, kept.epoch)
-        self._cases.fire(case, Event.ABANDONED, now_ns=now_ns)
+        self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
 
-    def _leave_to_owner(self, case: Case, now_ns: int) -> bool:
+    def _leave_to_owner(self, case: ClientContext, now_ns: int) -> bool:
         """True if the owner is alive after all, and has not given the client up."""
         attempt = case.attempt
         record = self._store.get(case.client)
@@ -421,12 +421,12 @@ class Takeovers(Part):
             return False
         # mark: restarted-owner-reminded
         if self._notices.remind_restarted_owner(record):
-            self._cases.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
+            self._contexts.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
         else:
-            self._cases.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
         return True
 
-    def _end(self, case: Case, _: int) -> None:
+    def _end(self, case: ClientContext, _: int) -> None:
         attempt = case.attempt
         self._quiet.pop(case.client, None)
         if case.cause is Event.OWNER_ALIVE:
@@ -438,23 +438,23 @@ class Takeovers(Part):
 
     # What happens meanwhile
 
-    def failed(self, case: Case, reason: str, *, now_ns: int) -> None:
+    def failed(self, case: ClientContext, reason: str, *, now_ns: int) -> None:
         """IKE daemon or kernel refuse what a takeover needs."""
         if case.state is State.INSTALLING:
             case.attempt.fail(reason)
-        self._cases.fire(case, Event.FAILED, now_ns=now_ns)
+        self._contexts.fire(case, Event.FAILED, now_ns=now_ns)
 
     def superseded(
         self, client: ClientId, epoch: Epoch | None, *, by: GatewayName | None = None, now_ns: int
     ) -> None:
         """The gateway `by` owns the client under `epoch`, or (None) it is gone: a takeover under way ends."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is None or (epoch is not None and epoch <= case.attempt.base):
             return
         case.attempt.supersede()
         if by is not None:
             self._notices.leave_called_to(case, by)
-        self._cases.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+        self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
 
     def drop_copy(
         self, client: ClientId, epoch: Epoch, *, by: GatewayName | None = None, now_ns: int
@@ -465,12 +465,12 @@ class Takeovers(Part):
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """A client may have obeyed our call: the owner of its IKE_SA, under another id, calls it back."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is not None and case.attempt.told and case.attempt.redirect is not None:
             next_message_id = case.attempt.redirect.message_ids_left().start
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
-    def released(self, case: Case, *, now_ns: int) -> None:
+    def released(self, case: ClientContext, *, now_ns: int) -> None:
         """Its owner lives, and has nothing of the client: nobody else serves it from now on."""
         attempt = case.attempt
         is_new = not attempt.released
@@ -491,7 +491,7 @@ class Takeovers(Part):
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """What is sent to a client reaches it, and its answer us, since a moment."""
         self.late_rekeys.path_opened(spis, now_ns=now_ns)
-        for case in self._cases.listening_on(spis):
+        for case in self._contexts.listening_on(spis):
             if case.state is State.REDIRECTING:
                 self._send_redirect(case, now_ns)
             elif case.state is State.HELD:
@@ -501,7 +501,7 @@ class Takeovers(Part):
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """A client that has yet to answer hears at once what it could not hear before."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is not None and case.state is State.REDIRECTING and (redirect := case.attempt.redirect):
             for data in redirect.for_further_address():
                 self._outbox.do(
@@ -512,18 +512,18 @@ class Takeovers(Part):
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
         """What stood in the way of a client that is held may be gone."""
-        case = self._cases.being_taken(client)
+        case = self._contexts.being_taken(client)
         if case is not None and case.state is State.HELD:
             self._retry(case, now_ns)
 
     def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
         """Without one nobody can be served. What failed for that is tried again when it is back."""
         is_back, self._has_ike_daemon = there and not self._has_ike_daemon, there
-        for case in self._cases.takeovers() if is_back else ():
+        for case in self._contexts.takeovers() if is_back else ():
             if case.attempt.failure:
                 self.try_again(case.client, now_ns=now_ns)
 
-    def call_quietly(self, case: Case, *, now_ns: int) -> None:
+    def call_quietly(self, case: ClientContext, *, now_ns: int) -> None:
         """Another connection of the same peer is served here (connections.py): lets go of what was installed
         for a client that has yet to answer, and installs nothing before."""
         attempt, installed = case.attempt, case.installed

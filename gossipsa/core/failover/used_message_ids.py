@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from gossipsa.core.failover.case import Case, IkeWindow, OutstandingRequests
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import ClientContext, IkeWindow, OutstandingRequests
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.effects import ActivateClient
@@ -37,7 +37,7 @@ class UsedMessageIds(Part):
         super().__init__(shared)
         self._deadlines.on(Due.UNTAKEN, self.send)
 
-    def skip(self, case: Case, redirect: Redirect) -> bool:
+    def skip(self, case: ClientContext, redirect: Redirect) -> bool:
         """Has our IKE daemon go on above the message IDs of a redirect. False if it is there already."""
         ike_sa, message_id = case.ike_sa, redirect.end_message_id
         if ike_sa.message_id_initiator >= message_id:
@@ -49,7 +49,7 @@ class UsedMessageIds(Part):
         self._tell(case, redirect)
         return True
 
-    def _tell(self, case: Case, redirect: Redirect) -> None:
+    def _tell(self, case: ClientContext, redirect: Redirect) -> None:
         message_id = redirect.end_message_id
         # Noted here too: an IKE daemon that is away now gets the client back by its record.
         state = case.record.state.with_message_ids(
@@ -67,7 +67,7 @@ class UsedMessageIds(Part):
             )
         )
 
-    def reserve(self, case: Case) -> Redirect | None:
+    def reserve(self, case: ClientContext) -> Redirect | None:
         """Has our IKE daemon leave out the message IDs that another gateway is to call the client with.
 
         A client that answers without moving answers us. The record tells which: its first untaken ones.
@@ -89,7 +89,7 @@ class UsedMessageIds(Part):
 
     def catch_up(
         self,
-        case: Case,
+        case: ClientContext,
         redirect: Redirect,
         *,
         was_called: bool = True,
@@ -108,7 +108,7 @@ class UsedMessageIds(Part):
         self._note(case, redirect)
         self.send(case, now_ns)
 
-    def recover(self, case: Case, *, now_ns: int) -> None:
+    def recover(self, case: ClientContext, *, now_ns: int) -> None:
         """A client was found again after a start of ours: goes on with what its record says."""
         ike_sa, first = case.ike_sa, case.record.first_untaken
         known = ike_sa.message_id_initiator
@@ -133,7 +133,9 @@ class UsedMessageIds(Part):
             )
             self.send(case, now_ns)
 
-    def fill(self, case: Case, message_ids: range, *, is_first_known: bool = False, now_ns: int) -> None:
+    def fill(
+        self, case: ClientContext, message_ids: range, *, is_first_known: bool = False, now_ns: int
+    ) -> None:
         """A client may wait for requests with these message IDs: it gets some of ours.
 
         Args:
@@ -149,7 +151,7 @@ class UsedMessageIds(Part):
                 redirect.next_message_id = message_ids.start
             self.catch_up(case, redirect, now_ns=now_ns)
 
-    def leap(self, case: Case, *, now_ns: int) -> None:
+    def leap(self, case: ClientContext, *, now_ns: int) -> None:
         """A client may expect a later request than our IKE daemon asks: both go on above that."""
         known = case.ike_sa.message_id_initiator
         redirect = self.resume(case) or self.stay_here(case, (known,), was_called=True)
@@ -160,7 +162,7 @@ class UsedMessageIds(Part):
 
     def stay_here(
         self,
-        case: Case,
+        case: ClientContext,
         message_ids: Sequence[int],
         earlier: Redirect | None = None,
         *,
@@ -191,13 +193,13 @@ class UsedMessageIds(Part):
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
             return None
 
-    def resume(self, case: Case) -> Redirect | None:
+    def resume(self, case: ClientContext) -> Redirect | None:
         """The redirect that a client is behind with on its IKE_SA, if any: the caller goes on with it."""
         self._deadlines.cancel(Due.UNTAKEN, case)
         behind = case.take_outstanding()
         return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
 
-    def ike_received(self, case: Case, header: Header, data: bytes, *, now_ns: int) -> bool:
+    def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
         """Perhaps an answer of a client that is behind. True if it was called back in vain, and has heard
         that after all."""
         behind = case.behind
@@ -213,13 +215,13 @@ class UsedMessageIds(Part):
             self.begin_again(case, now_ns=now_ns)
         return is_answer and not was_answered and behind.was_called
 
-    def begin_again(self, case: Case, *, now_ns: int) -> None:
+    def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
         """A client is in reach, or is heard elsewhere: it is asked as often as at first."""
         if case.behind is not None:
             case.behind.restart_sendings()
             self.send(case, now_ns)
 
-    def send(self, case: Case, now_ns: int) -> None:
+    def send(self, case: ClientContext, now_ns: int) -> None:
         """What a client has yet to take, if anything."""
         behind = case.behind
         if behind is None:
@@ -253,13 +255,13 @@ class UsedMessageIds(Part):
         behind.count_sending()
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
-    def _note(self, case: Case, redirect: Redirect) -> None:
+    def _note(self, case: ClientContext, redirect: Redirect) -> None:
         left = redirect.message_ids_left()
         first = SentRequest(spis=redirect.spis, message_id=left.start) if left else None
         self._replicator.note_untaken(case.client, first)
 
 
-def _lost_max(case: Case) -> int:
+def _lost_max(case: ClientContext) -> int:
     """So many requests before the first one that we know of may never have reached the client."""
     record = case.record
     if record.state.is_bare and record.found_ike_sa == case.ike_sa.spis:
@@ -270,7 +272,7 @@ def _lost_max(case: Case) -> int:
     return 1 if case.installed.found_ns is None else RESERVED + 1
 
 
-def expected_when_found(case: Case) -> int | None:
+def expected_when_found(case: ClientContext) -> int | None:
     """`IkeWindow.expected` of an earlier boot of ours, at most."""
     found = case.installed.found_expecting
     return found.message_id if found is not None and found.spis == case.ike_sa.spis else None

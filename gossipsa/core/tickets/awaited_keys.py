@@ -6,8 +6,8 @@ daemon waits long before it tries again.
 
 from __future__ import annotations
 
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import Due
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.model.effects import RekeyChild
 
@@ -25,13 +25,13 @@ class AwaitedKeys(Part):
         super().__init__(shared)
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 
-    def asked(self, case: Case, *, now_ns: int) -> None:
+    def asked(self, case: ClientContext, *, now_ns: int) -> None:
         """The IKE daemon was asked to replace the keys of a client, if that has any that cannot be used."""
         if case.installed.unusable:
             case.installed.wait_for_rekey(_FIRST_NS)
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
-    def _ask_again(self, case: Case, now_ns: int) -> None:
+    def _ask_again(self, case: ClientContext, now_ns: int) -> None:
         installed = case.installed
         if not installed.unusable:
             return

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.model.effects import RekeyIkeSa, SendIke
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -84,7 +84,7 @@ class TicketOffice:
         me: GatewayInstance,
         peers: Members,
         keyring: Keyring,
-        cases: Cases,
+        cases: ClientContexts,
         replicator: Replicator,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
@@ -92,7 +92,7 @@ class TicketOffice:
         self._me = me
         self._peers = peers
         self._keyring = keyring
-        self._cases = cases
+        self._contexts = cases
         self._replicator = replicator
         self._outbox = outbox
         self._entropy = entropy
@@ -116,7 +116,7 @@ class TicketOffice:
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Perhaps a client of ours wants a ticket."""
         about = datagram.about
-        case = self._cases.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
+        case = self._contexts.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
         if case is None or case.ike_sa.spis != about.spis:
             return
         client, owned = case.client, case.owned
@@ -297,7 +297,7 @@ def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
     return Issued(owner=owner, edition=b"", lifetime_s=0, places=(), reason=reason), ()
 
 
-def _may_be_rekeyed(case: Case) -> bool:
+def _may_be_rekeyed(case: ClientContext) -> bool:
     """False while a client waits for an answer on its IKE_SA, or has yet to say whose it is."""
     return not case.has_question and not case.is_contested
 

@@ -20,7 +20,7 @@ from itertools import islice
 
 from gossipsa.core.failover.adoption import FOUND_WITHIN_NS
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Case, Rival
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.part import Part, Shared
@@ -69,7 +69,7 @@ class Newcomers(Part):
             return
         if self._ends_ns is None:
             self._ends_ns = now_ns + FOUND_WITHIN_NS
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if case is not None and (now_ns < self._ends_ns or case.record.found_ike_sa is not None):
             self._found[client] = None
             self._tell_all(client)
@@ -77,7 +77,7 @@ class Newcomers(Part):
     def came(self, client: ClientId) -> None:
         """A client is ours under a new epoch. One that was found again by its ticket has its old id, and
         whoever has it under another one may have told us before."""
-        case = self._cases.ours(client)
+        case = self._contexts.ours(client)
         if self._replicator.keeps_copies or case is None or case.installed.found_ns is None:
             return
         # mark: ticket-client-announced
@@ -97,7 +97,7 @@ class Newcomers(Part):
         self._found = {client: None for client in self._found if client in self._replicator}
         if self._found:
             self._untold[name] = dict(self._found)
-        for case in self._cases.all_ours():
+        for case in self._contexts.all_ours():
             if case.record.former_owners:
                 # Whoever lived when it came was told then.
                 # mark: ticket-owners-meet
@@ -106,7 +106,7 @@ class Newcomers(Part):
     def gateway_restarted(self, other: GatewayInstance, *, now_ns: int) -> None:
         """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
         have had no new IKE_SA since are called back, unless they are heard."""
-        for case in self._cases.all_ours() if not self._replicator.keeps_copies else ():
+        for case in self._contexts.all_ours() if not self._replicator.keeps_copies else ():
             taken = case.whereabouts.taken
             if (
                 taken is not None
@@ -123,7 +123,7 @@ class Newcomers(Part):
             return
         self._due_ns = now_ns + _REPEAT_NS
         for client in tuple(self._bare):
-            case = self._cases.ours(client)
+            case = self._contexts.ours(client)
             if case is None or peer_keys(case.record.state):
                 del self._bare[client]
                 self._tell_all(client)
@@ -160,7 +160,7 @@ class Newcomers(Part):
         """The first of them; those that are gone are left out for good."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
-            case = self._cases.ours(client)
+            case = self._contexts.ours(client)
             if case is None:
                 del clients[client]
                 continue
@@ -193,7 +193,7 @@ class Newcomers(Part):
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)
         for client in dict.fromkeys((*(() if same is None else (same,)), *index.with_any_key(found.peer))):
-            case = self._cases.ours(client)
+            case = self._contexts.ours(client)
             if case is None or client == other:
                 continue
             is_same = client == same
@@ -215,7 +215,7 @@ class Newcomers(Part):
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
 
-def _may_be_one(case: Case, peer: tuple[bytes, ...]) -> bool:
+def _may_be_one(case: ClientContext, peer: tuple[bytes, ...]) -> bool:
     """See `peer_index.may_be_one`."""
     keys, others = set(peer_keys(case.record.state)), set(peer)
     return keys <= others or others <= keys

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -40,7 +40,7 @@ class Tickets:
         given_keys: GivenKeys,
         standing_by: StandingBy,
         store: RecordStore,
-        cases: Cases,
+        cases: ClientContexts,
         replicator: Replicator,
         coordinator: Coordinator,
         outbox: Outbox,

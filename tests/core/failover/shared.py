@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.part import Shared
 from gossipsa.core.model.members import Members
@@ -42,7 +42,7 @@ def make_shared(
         store=RecordStore(ledger),
         ledger=ledger,
         told_addresses=AdvertisedAddresses(me=me.gateway, own=own, peers=peers),
-        cases=Cases(replicator),
+        cases=ClientContexts(replicator),
         backlog=Backlog(),
         notices=Notices(peers=peers, outbox=outbox),
         outbox=outbox,

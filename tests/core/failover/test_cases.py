@@ -5,8 +5,15 @@ from random import Random
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.core.failover import cases as module
-from gossipsa.core.failover.case import Attempt, Case, ForeignRedirect, Handover, Installed, Whereabouts
+from gossipsa.core.failover import client_contexts as module
+from gossipsa.core.failover.client_context import (
+    Attempt,
+    ClientContext,
+    ForeignRedirect,
+    Handover,
+    Installed,
+    OwnershipEvidence,
+)
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
@@ -77,7 +84,7 @@ class CasesMachine(RuleBasedStateMachine):
             if case.state not in IN_TAKEOVER:
                 assert case.is_ours == (case.state not in (State.KEPT, State.LEAVING))
             if case.state is State.KEPT:
-                assert (case.whereabouts, case.installed) == (Whereabouts(), Installed())
+                assert (case.whereabouts, case.installed) == (OwnershipEvidence(), Installed())
 
     @invariant()
     def indexes_and_counts_agree(self):
@@ -105,7 +112,7 @@ def test_what_others_tell_of_clients_that_we_do_not_know_is_bounded_and_pushes_o
     monkeypatch.setattr(module, "REMEMBERED_MAX", 8)
     cases = make_shared(ME, peers=AllLive()).cases
     ours = cases.create(*next(iter(STATES.items())))
-    told: list[Case] = []
+    told: list[ClientContext] = []
     for number in range(1, 100):
         told.append(cases.open(ClientId(number.to_bytes(16))))
         ours.open_call = told[-1].open_call = ForeignRedirect(RIVAL.holder, 0)

@@ -1,7 +1,7 @@
 """Whom a taker awaits."""
 
 from gossipsa.core.failover import claims as module
-from gossipsa.core.failover.case import Attempt
+from gossipsa.core.failover.client_context import Attempt
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.priority import TakeoverPriority

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.case import Rival
+from gossipsa.core.failover.client_context import Rival
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.message_id_sync import MessageIdSync

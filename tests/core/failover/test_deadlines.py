@@ -1,10 +1,10 @@
 """One heap for all that clients wait for."""
 
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import Deadlines, Due
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import Deadlines, Due
 from gossipsa.identifiers import ClientId
 
-ONE, OTHER = Case(ClientId(b"one")), Case(ClientId(b"other"))
+ONE, OTHER = ClientContext(ClientId(b"one")), ClientContext(ClientId(b"other"))
 
 
 def test_deadlines_come_by_their_time_whatever_their_name():
@@ -35,7 +35,7 @@ def test_very_many_take_several_turns():
     deadlines, done = Deadlines(), []
     deadlines.on(Due.STATE, lambda case, _: done.append(case))
     for number in range(1_000):
-        deadlines.set(Due.STATE, Case(ClientId(number.to_bytes(16))), 1)
+        deadlines.set(Due.STATE, ClientContext(ClientId(number.to_bytes(16))), 1)
     deadlines.tick(now_ns=1)
     assert 0 < len(done) < 100
     assert deadlines.next_deadline_ns() == 1

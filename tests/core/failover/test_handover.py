@@ -8,7 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.case import Attempt, Case, Rival
+from gossipsa.core.failover.client_context import Attempt, ClientContext, Rival
 from gossipsa.core.failover.conflict import PATIENCE_NS
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.installing import message_ids_for
@@ -59,7 +59,7 @@ class Move:
         self.began = tuple(self.outbox.effects)
         self.outbox.effects.clear()
 
-    def go_above_target(self, case: Case, *, now_ns: int) -> None:
+    def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """In place of `RaisedCeilings`."""
         assert now_ns == self.now_ns
         self.raised.append(case.record.epoch)

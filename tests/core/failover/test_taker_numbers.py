@@ -7,7 +7,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.case import Attempt
+from gossipsa.core.failover.client_context import Attempt
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
 from gossipsa.core.model.record import ClientRecord, KeyNumbers

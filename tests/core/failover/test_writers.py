@@ -11,21 +11,23 @@ import msgspec
 import pytest
 
 import gossipsa
-from gossipsa.core.failover.case import Case
-from gossipsa.core.failover.cases import Cases
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.part import Part
 from gossipsa.core.parts import Parts
 
 ROOT = Path(gossipsa.__file__).parent
-HOME = Case.end_ownership.__globals__
+HOME = ClientContext.end_ownership.__globals__
 FIELDS = {
     field
     for kind in HOME.values()
-    if isinstance(kind, type) and issubclass(kind, msgspec.Struct) and kind.__module__ == Case.__module__
+    if isinstance(kind, type)
+    and issubclass(kind, msgspec.Struct)
+    and kind.__module__ == ClientContext.__module__
     for field in kind.__struct_fields__
 }
 WAYS_TO_A_CASE = re.compile(
-    "|".join(rf"from {kind.__module__} import" for kind in (Case, Cases, Part, Parts))
+    "|".join(rf"from {kind.__module__} import" for kind in (ClientContext, ClientContexts, Part, Parts))
 )
 """A module can get hold of a case only if it imports from one of these."""
 OTHER_OBJECTS = {"self", "redirect", "owned", "probe", "home"}
@@ -66,7 +68,7 @@ def test_no_other_module_writes_a_field_of_a_case() -> None:
         "call, case.ended_call = case.ended_call, None",
         "del attempt.asked[name]",
         "case.claims.open.clear()",
-        "self._cases.open(client).installed.released = None",
+        "self._contexts.open(client).installed.released = None",
     ],
 )
 def test_each_way_of_writing_is_found(statement: str) -> None:

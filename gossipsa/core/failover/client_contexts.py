@@ -1,6 +1,6 @@
 """Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
-A part that learns something about a client fires an event. `Cases` makes the transition and calls the actions
+A part that learns something about a client fires an event. `ClientContexts` makes the transition and calls the actions
 that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that changed.
 """
 
@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
 from typing import Any
 
-from gossipsa.core.failover.case import Attempt, Case, Handover
+from gossipsa.core.failover.client_context import Attempt, ClientContext, Handover
 from gossipsa.core.failover.states import ACTIONS, IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
@@ -26,7 +26,7 @@ _DUE_AT_ONCE = 64
 """Then whatever else a gateway has to do has its turn."""
 _COUNTED = IN_TAKEOVER | IN_MOVE
 
-Action = Callable[[Case, int], None]
+Action = Callable[[ClientContext, int], None]
 """Takes a case, and the time in nanoseconds."""
 
 
@@ -60,20 +60,20 @@ class Deadlines:
     its reason, and its action looks first."""
 
     def __init__(self) -> None:
-        self._timers: Timers[tuple[Due, Case]] = Timers()
+        self._timers: Timers[tuple[Due, ClientContext]] = Timers()
         self._actions: dict[Due, Action] = {}
 
     def on(self, due: Due, action: Action) -> None:
         self._actions[due] = action
 
-    def set(self, due: Due, case: Case, deadline_ns: int) -> None:
+    def set(self, due: Due, case: ClientContext, deadline_ns: int) -> None:
         """Sets or replaces one."""
         self._timers.set((due, case), deadline_ns)
 
-    def cancel(self, due: Due, case: Case) -> None:
+    def cancel(self, due: Due, case: ClientContext) -> None:
         self._timers.cancel((due, case))
 
-    def has(self, due: Due, case: Case) -> bool:
+    def has(self, due: Due, case: ClientContext) -> bool:
         return (due, case) in self._timers
 
     def next_deadline_ns(self) -> int | None:
@@ -89,29 +89,29 @@ class Deadlines:
             self._actions[due](case, now_ns)
 
 
-class Cases:
+class ClientContexts:
     """Of every client that is ours, and of every other one of which something is open or known."""
 
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
         self.deadlines = Deadlines()
         self.deadlines.on(Due.STATE, lambda case, now_ns: self._waited[case.state](case, now_ns))
-        self._cases: dict[ClientId, Case] = {}
-        self._changed: dict[ClientId, Case] = {}
+        self._contexts: dict[ClientId, ClientContext] = {}
+        self._changed: dict[ClientId, ClientContext] = {}
         self._remembered: dict[ClientId, None] = {}
         self._released: list[ClientRecord] = []
-        self._takeovers: dict[ClientId, Case] = {}
-        self._moves: dict[ClientId, Case] = {}
+        self._takeovers: dict[ClientId, ClientContext] = {}
+        self._moves: dict[ClientId, ClientContext] = {}
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
         self._by_inbound_spi: ClientIndex[int] = ClientIndex()
         self.counts = dict.fromkeys(State, 0)
         """How many are in each state of a takeover or a move."""
         self._entered: dict[tuple[State | None, State], Action] = {}
         self._waited: dict[State, Action] = {}
-        self._left: dict[State, Callable[[Case], object]] = {}
+        self._left: dict[State, Callable[[ClientContext], object]] = {}
 
-    def __iter__(self) -> Iterator[Case]:
-        return iter(self._cases.values())
+    def __iter__(self) -> Iterator[ClientContext]:
+        return iter(self._contexts.values())
 
     # Actions
 
@@ -141,34 +141,34 @@ class Cases:
         """Set `Actions.timeout`."""
         self._waited[state] = action
 
-    def when_left(self, state: State, action: Callable[[Case], object]) -> None:
+    def when_left(self, state: State, action: Callable[[ClientContext], object]) -> None:
         """Set `Actions.leave`."""
         self._left[state] = action
 
     # Finding them
 
-    def get(self, client: ClientId) -> Case | None:
-        return self._cases.get(client)
+    def get(self, client: ClientId) -> ClientContext | None:
+        return self._contexts.get(client)
 
-    def open(self, client: ClientId) -> Case:
+    def open(self, client: ClientId) -> ClientContext:
         """The case of a client of which something is to be noted; a new one if it has none."""
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         if case is None:
-            case = self._cases[client] = Case(client)
+            case = self._contexts[client] = ClientContext(client)
         self._changed[client] = case
         return case
 
-    def ours(self, client: ClientId | None) -> Case | None:
-        case = self._cases.get(client) if client is not None else None
+    def ours(self, client: ClientId | None) -> ClientContext | None:
+        case = self._contexts.get(client) if client is not None else None
         return case if case is not None and case.in_ownership is not None else None
 
-    def all_ours(self) -> Iterator[Case]:
-        return (self._cases[owned.record.client] for owned in self._replicator.owned())
+    def all_ours(self) -> Iterator[ClientContext]:
+        return (self._contexts[owned.record.client] for owned in self._replicator.owned())
 
-    def being_taken(self, client: ClientId) -> Case | None:
+    def being_taken(self, client: ClientId) -> ClientContext | None:
         return self._takeovers.get(client)
 
-    def takeovers(self) -> Iterator[Case]:
+    def takeovers(self) -> Iterator[ClientContext]:
         """In the order in which they began. They may end meanwhile."""
         return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
 
@@ -176,7 +176,7 @@ class Cases:
     def has_takeovers(self) -> bool:
         return bool(self._takeovers)
 
-    def moves(self) -> Iterator[Case]:
+    def moves(self) -> Iterator[ClientContext]:
         """The same of moves."""
         return (case for case in tuple(self._moves.values()) if case.client in self._moves)
 
@@ -191,18 +191,18 @@ class Cases:
         return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
 
     def is_leaving(self, client: ClientId) -> bool:
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         return case is not None and case.is_leaving
 
-    def listen(self, case: Case, *spis: IkeSpis) -> None:
+    def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
         """Lets what a client says on these IKE_SAs, and no others, find its way to its takeover."""
         self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
         case.attempt.listen_on(spis)
 
-    def listening_on(self, spis: IkeSpis) -> list[Case]:
-        return [self._cases[client] for client in self._by_ike_sa.of(spis)]
+    def listening_on(self, spis: IkeSpis) -> list[ClientContext]:
+        return [self._contexts[client] for client in self._by_ike_sa.of(spis)]
 
-    def note_inbound_spis(self, case: Case, *spis: int) -> None:
+    def note_inbound_spis(self, case: ClientContext, *spis: int) -> None:
         """SAs with these, and no others, are installed for its takeover."""
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
         case.attempt.note_inbound_spis(spis)
@@ -210,24 +210,31 @@ class Cases:
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
         """Clients of which the kernel has such an SA: ours, and those that are being called."""
         for client in self._replicator.index.all_with_inbound_spi(spi):
-            yield client, self._cases[client].record.state
+            yield client, self._contexts[client].record.state
         for client in self._by_inbound_spi.of(spi):
-            case = self._cases[client]
+            case = self._contexts[client]
             if case.state in INSTALLED and case.installed.provisional is not None:
                 yield client, case.installed.provisional
 
     # Beginnings and ends
 
-    def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> Case:
+    def create(
+        self, client: ClientId, state: ClientState, *, home: GatewayName | None = None
+    ) -> ClientContext:
         """A client has connected to our own IKE daemon."""
         return self._note_owned(self._replicator.create(client, state, home=home))
 
-    def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> Case:
+    def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> ClientContext:
         """See `Replicator.own`. A new epoch of ours takes along all that is known of the client."""
         return self._note_owned(self._replicator.own(record, former=former))
 
     def disown(
-        self, case: Case, *, successor: GatewayName | None = None, is_released: bool = False, now_ns: int = 0
+        self,
+        case: ClientContext,
+        *,
+        successor: GatewayName | None = None,
+        is_released: bool = False,
+        now_ns: int = 0,
     ) -> ClientRecord:
         """See `Replicator.disown`. Returns our last record."""
         record = case.record
@@ -243,7 +250,7 @@ class Cases:
         released, self._released = self._released, []
         return released
 
-    def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> Case:
+    def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> ClientContext:
         """The client waits, and for nothing yet."""
         case = self.open(client)
         self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
@@ -251,7 +258,7 @@ class Cases:
         self.fire(case, Event.BEGUN, now_ns=now_ns)
         return case
 
-    def begin_move(self, case: Case, handover: Handover, event: Event, *, now_ns: int) -> None:
+    def begin_move(self, case: ClientContext, handover: Handover, event: Event, *, now_ns: int) -> None:
         """Of a client with which nothing is being done."""
         assert case.state is State.OURS
         case.begin_move(handover)
@@ -259,7 +266,7 @@ class Cases:
 
     # The table at work
 
-    def fire(self, case: Case, event: Event, *, now_ns: int) -> None:
+    def fire(self, case: ClientContext, event: Event, *, now_ns: int) -> None:
         """Something happened to a client. What the table does not know in its state changes nothing."""
         before = case.state
         if self._step(case, event):
@@ -269,11 +276,11 @@ class Cases:
             if case.state not in IN_TAKEOVER:
                 self._follow_ownership(case)
 
-    def wait(self, case: Case, *, until_ns: int) -> None:
+    def wait(self, case: ClientContext, *, until_ns: int) -> None:
         """In its state, unless something happens before."""
         self.deadlines.set(Due.STATE, case, until_ns)
 
-    def _step(self, case: Case, event: Event) -> bool:
+    def _step(self, case: ClientContext, event: Event) -> bool:
         before = case.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -300,13 +307,13 @@ class Cases:
             self.note_inbound_spis(case)
         return True
 
-    def _note_owned(self, owned: OwnedRecord) -> Case:
+    def _note_owned(self, owned: OwnedRecord) -> ClientContext:
         case = self.open(owned.record.client)
         case.begin_ownership(owned)
         self._follow_ownership(case)
         return case
 
-    def _follow_ownership(self, case: Case) -> None:
+    def _follow_ownership(self, case: ClientContext) -> None:
         """A takeover goes on to its end whoever owns the client; every other state says who does."""
         self._changed[case.client] = case
         self._step(case, Event.OWNED if case.is_ours else Event.DISOWNED)
@@ -314,27 +321,27 @@ class Cases:
 
     # What has changed
 
-    def note_changed(self, case: Case) -> None:
+    def note_changed(self, case: ClientContext) -> None:
         """Something else than its state or its owner."""
         self._changed[case.client] = case
 
     def note_copied(self, client: ClientId) -> None:
         """A replica has the latest version of an owned client's record."""
-        case = self._cases[client]
+        case = self._contexts[client]
         # Of very many, few wait for that.
         if case.installed.is_lost or case.installed.raising:
             self._changed[client] = case
 
-    def changed(self) -> tuple[Case, ...]:
+    def changed(self) -> tuple[ClientContext, ...]:
         """Since the last call of `take_changed`."""
         return tuple(self._changed.values())
 
-    def take_changed(self) -> tuple[Case, ...]:
+    def take_changed(self) -> tuple[ClientContext, ...]:
         changed = self.changed()
         self._changed.clear()
         return changed
 
-    def close_if_over(self, case: Case) -> None:
+    def close_if_over(self, case: ClientContext) -> None:
         """A case ends when nothing is open about it, and nothing is known."""
         client = case.client
         if case.state is not State.KEPT or case.is_leaving or client in self._changed:
@@ -343,15 +350,15 @@ class Cases:
             self._remembered[client] = None
             if len(self._remembered) > REMEMBERED_MAX:
                 self._forget_oldest()
-        elif self._cases.get(client) is case:
+        elif self._contexts.get(client) is case:
             self._remembered.pop(client, None)
-            del self._cases[client]
+            del self._contexts[client]
 
     def _forget_oldest(self) -> None:
         client = next(iter(self._remembered))
         del self._remembered[client]
-        case = self._cases.get(client)
+        case = self._contexts.get(client)
         if case is not None and case.state is State.KEPT and not case.is_leaving:
-            del self._cases[client]
+            del self._contexts[client]
             self._changed.pop(client, None)
             self.deadlines.cancel(Due.CALL_BACK, case)

@@ -1,6 +1,6 @@
 """The state that this gateway keeps for one client, and the only code that changes it.
 
-A `Case` is divided into regions, each a class that answers one question:
+A `ClientContext` is divided into regions, each a class that answers one question:
 
     Who owns the client?                  `state` (states.py); `attempt` during a takeover, `owned` while
                                           the client is ours, `handover` during a move; `whereabouts`,
@@ -183,11 +183,11 @@ class Attempt(msgspec.Struct, eq=False):
         self.is_quiet, self.quiet_ns = True, now_ns
 
     def listen_on(self, spis: tuple[IkeSpis, ...]) -> None:
-        """Only for `Cases.listen`, which also keeps the index."""
+        """Only for `ClientContexts.listen`, which also keeps the index."""
         self.spis = spis
 
     def note_inbound_spis(self, spis: tuple[int, ...]) -> None:
-        """Only for `Cases.note_inbound_spis`, which also keeps the index."""
+        """Only for `ClientContexts.note_inbound_spis`, which also keeps the index."""
         self.inbound_spis = spis
 
     def prepare(self, record: ClientRecord, redirect: Redirect) -> None:
@@ -301,7 +301,7 @@ class Contest(msgspec.Struct, frozen=True):
     since_ns: int
 
 
-class Whereabouts(msgspec.Struct, gc=False):
+class OwnershipEvidence(msgspec.Struct, gc=False):
     """Whether a client of ours is here, and who else may have it."""
 
     heard_ns: int | None = None
@@ -625,7 +625,7 @@ class OutstandingRequests(msgspec.Struct, eq=False):
         self.told_ns = until_ns
 
 
-class Case(msgspec.Struct, eq=False, gc=False):
+class ClientContext(msgspec.Struct, eq=False, gc=False):
     """One client. There may be very many: nothing in it can be part of a cycle."""
 
     client: ClientId
@@ -636,7 +636,7 @@ class Case(msgspec.Struct, eq=False, gc=False):
     in_takeover: Attempt | None = None
     in_ownership: OwnedRecord | None = None
     in_move: Handover | None = None
-    whereabouts: Whereabouts = msgspec.field(default_factory=Whereabouts)
+    whereabouts: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
     open_call: ForeignRedirect | None = None
     """One whose end the taker has yet to tell."""
     ended_call: ForeignRedirect | None = None
@@ -734,11 +734,11 @@ class Case(msgspec.Struct, eq=False, gc=False):
     def end_ownership(self) -> None:
         """It has lasted over all epochs of ours."""
         self.in_ownership = self.ike_window = self.behind = None
-        self.whereabouts = Whereabouts()
+        self.whereabouts = OwnershipEvidence()
         self.installed.end_ownership()
 
     def enter(self, state: State, cause: Event) -> None:
-        """Only for `Cases`, which follows the transition table. The same holds for the next three methods."""
+        """Only for `ClientContexts`, which follows the transition table. The same holds for the next three methods."""
         self.state, self.cause = state, cause
 
     def begin_takeover(self, attempt: Attempt) -> None:
