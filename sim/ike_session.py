@@ -123,7 +123,7 @@ class IkeSession:
         # request with that message ID.
         self._compares_requests = bool(random.getrandbits(1))
         self._waiting: deque[_Request] = deque(maxlen=16)
-        self._under_way: _UnderWay | None = None
+        self._in_flight: _UnderWay | None = None
         self._closed = False
         self._pattern = state.children[-1] if state.children else None
         """For what traffic there are CHILD_SAs."""
@@ -133,17 +133,17 @@ class IkeSession:
     @property
     def is_stuck(self) -> bool:
         """True if a request of ours goes unanswered: neither side can rekey until it is given up."""
-        return self._under_way is not None and self._under_way.sendings >= _STUCK_SENDINGS
+        return self._in_flight is not None and self._in_flight.sendings >= _STUCK_SENDINGS
 
     def sendings_since(self, since_ns: int) -> int:
         """How often the request that is under way was sent after that time."""
-        return sum(sent_ns > since_ns for sent_ns in self._under_way.sent_ns) if self._under_way else 0
+        return sum(sent_ns > since_ns for sent_ns in self._in_flight.sent_ns) if self._in_flight else 0
 
     # What this side wants.
 
     def check_peer(self) -> None:
         """Sends an empty INFORMATIONAL, unless something is under way anyway."""
-        if self._under_way is None:
+        if self._in_flight is None:
             self._ask(
                 _Request(
                     exchange=ExchangeType.INFORMATIONAL, build=lambda: (), complete=lambda _: self._report()
@@ -282,7 +282,7 @@ class IkeSession:
 
     def expect(self, message_id: int, *, is_repeated: bool) -> None:
         """The next request to take has that message ID: a later one than known, or the last once more."""
-        under_way = self._under_way
+        under_way = self._in_flight
         self._put_off()
         if under_way is not None and under_way.spis == self.state.ike_sa.spis:
             # The next one has its message ID: charon counts answers.
@@ -331,7 +331,7 @@ class IkeSession:
         return self._keys[ike_sa.spis]
 
     def _receive_response(self, spis: IkeSpis, message: Message) -> None:
-        under_way = self._under_way
+        under_way = self._in_flight
         current = self.state.ike_sa
         awaited = (
             (under_way.spis, under_way.message_id)
@@ -459,7 +459,7 @@ class IkeSession:
         self._next()
 
     def _next(self) -> None:
-        while self._under_way is None and self._waiting and not self.is_passive and not self._closed:
+        while self._in_flight is None and self._waiting and not self.is_passive and not self._closed:
             request = self._waiting.popleft()
             payloads = request.build()
             if payloads is None:
@@ -467,15 +467,15 @@ class IkeSession:
             ike_sa = self.state.ike_sa
             message_id = ike_sa.message_id_initiator
             data = self._seal(ike_sa, request.exchange, message_id, payloads, is_response=False)
-            self._under_way = _UnderWay(request=request, spis=ike_sa.spis, message_id=message_id, data=data)
+            self._in_flight = _UnderWay(request=request, spis=ike_sa.spis, message_id=message_id, data=data)
             if request.is_rekey:
                 self.rekeying_since_ns = self._clock.now_ns
             self._set_current(message_id_initiator=message_id + 1)
             self._report()
-            self._transmit(self._under_way)
+            self._transmit(self._in_flight)
 
     def _transmit(self, under_way: _UnderWay) -> None:
-        if self._under_way is not under_way:
+        if self._in_flight is not under_way:
             return
         if under_way.sendings == _SENDINGS_MAX:
             self._finish()
@@ -490,14 +490,14 @@ class IkeSession:
 
     def _put_off(self) -> None:
         """As charon when it is told a message ID: what it was asking is asked anew with the next request."""
-        if self._under_way is not None:
-            self._waiting.appendleft(self._under_way.request)
+        if self._in_flight is not None:
+            self._waiting.appendleft(self._in_flight.request)
             self._finish()
 
     def _finish(self) -> None:
-        if self._under_way is not None and self._under_way.timer is not None:
-            self._under_way.timer.cancel()
-        self._under_way = None
+        if self._in_flight is not None and self._in_flight.timer is not None:
+            self._in_flight.timer.cancel()
+        self._in_flight = None
         self.rekeying_since_ns = None
 
     def _delete_child(self, child: ChildSa) -> None:

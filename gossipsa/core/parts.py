@@ -33,8 +33,8 @@ from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.planned_moves import PlannedMoves
 from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.failover.reclaim import Reclaim
+from gossipsa.core.failover.recovery_source import RecoverySource
 from gossipsa.core.failover.redirected_owners import RedirectedOwners
-from gossipsa.core.failover.returns import Returns
 from gossipsa.core.failover.stray_clients import StrayClients
 from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
@@ -42,8 +42,8 @@ from gossipsa.core.joint_rules import JointRules
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.replication.anti_entropy import RecordAntiEntropy
 from gossipsa.core.replication.audit import Audited, Auditor
-from gossipsa.core.replication.audits import Audits
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -84,7 +84,7 @@ class Parts:
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
         self.cases = ClientContexts(replicator)
-        self.anti_entropy = Audits(
+        self.anti_entropy = RecordAntiEntropy(
             auditor=Auditor(
                 replicator=replicator,
                 interval_ns=settings.replication.audit_interval_ns,
@@ -206,7 +206,7 @@ class Parts:
         self.eligibility_reports = EligibilityReports(shared)
 
         self.unused_routes = UnusedRoutes(outbox)
-        self.recovery_source = Returns(shared)
+        self.recovery_source = RecoverySource(shared)
         self.adoption = Adoption(
             shared,
             keyring=keyring,

@@ -39,10 +39,10 @@ class SingleFrames:
         self._counts = counts
         self._patience_s = patience_s
         self._nursery: trio.Nursery | None = None
-        self._under_way = 0
+        self._in_flight = 0
 
     def under_way(self) -> int:
-        return self._under_way
+        return self._in_flight
 
     async def run(self) -> None:
         """Serve until cancelled. Frames handed over before and after this are dropped."""
@@ -58,10 +58,10 @@ class SingleFrames:
         if self._nursery is None:
             self._counts.add(Count.FRAMES_DROPPED)
             return
-        if self._under_way >= AT_ONCE_MAX:
+        if self._in_flight >= AT_ONCE_MAX:
             self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
             return
-        self._under_way += 1
+        self._in_flight += 1
         self._nursery.start_soon(self._send, destination, encode_frame(data))
 
     async def _send(self, destination: Endpoint, frame: bytes) -> None:
@@ -69,7 +69,7 @@ class SingleFrames:
             with RequestBoundary(f"connection to {destination}", self._report):
                 await self._connect_and_send(destination, frame)
         finally:
-            self._under_way -= 1
+            self._in_flight -= 1
 
     async def _connect_and_send(self, destination: Endpoint, frame: bytes) -> None:
         connected = False

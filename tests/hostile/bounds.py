@@ -6,7 +6,7 @@ from gossipsa.core import history
 from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.replication.drops import DROPS_MAX
 from gossipsa.core.replication.lane_ledger import _RETIRED_KEYS_MAX
-from gossipsa.core.replication.recall import RETURNED_MAX
+from gossipsa.core.replication.recovery_requester import RETURNED_MAX
 from gossipsa.core.replication.store import PARTS_MAX
 from gossipsa.core.swim.probe import OUTSTANDING_MAX
 from gossipsa.core.swim.settings import SwimSettings

@@ -14,7 +14,8 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import inputs
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
-from gossipsa.core.replication import recall, store
+from gossipsa.core.replication import recovery_requester as recall
+from gossipsa.core.replication import store
 from gossipsa.core.swim.messages import (
     MESSAGES_MAX,
     Ack,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover import returns
-from gossipsa.core.replication.recall import ASKED_MAX
+from gossipsa.core.failover import recovery_source as returns
+from gossipsa.core.replication.recovery_requester import ASKED_MAX
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import SECOND_NS

@@ -1,7 +1,7 @@
 """After a start: what an earlier boot of ours owned is found again, and adopted or released.
 
 A gateway daemon that died alone left its clients with the IKE daemon and the kernel. Their records come back
-from the replicas (`Recall`); the IKE daemon says which of the clients it still has.
+from the replicas (`RecoveryRequester`); the IKE daemon says which of the clients it still has.
 
 There may be a hundred thousand: they are taken up some at a time, so that the mesh hears of us meanwhile.
 Each is owned, or released, in one go, and before anything that names it is looked at: nobody can tell that
@@ -51,7 +51,7 @@ from gossipsa.core.model.replication_messages import (
     in_parts,
 )
 from gossipsa.core.model.sent_request import obeyed_later
-from gossipsa.core.replication.recall import Recall
+from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
@@ -90,7 +90,7 @@ class Adoption(Part):
         self._connections = connections
         self._used_message_ids = used_message_ids
         self._rekeys = rekeys
-        self._recall: Recall | None = None
+        self._recall: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
         """Records that are yet to be looked at."""
         self._recalled: dict[ClientId, ClientRecord] = {}
@@ -133,7 +133,7 @@ class Adoption(Part):
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """The time for answers begins; with nobody to ask it ends at once."""
-        self._recall = Recall(me=self._me.gateway, now_ns=now_ns)
+        self._recall = RecoveryRequester(me=self._me.gateway, now_ns=now_ns)
         if is_alone:
             self._recall.joined()
 
@@ -316,7 +316,7 @@ class Adoption(Part):
         ]
         self.settle(owners, now_ns=now_ns)
 
-    def _take_returned(self, recall: Recall) -> None:
+    def _take_returned(self, recall: RecoveryRequester) -> None:
         self._returned.extend(recall.finish())
         self._look_at_some()
 

@@ -11,7 +11,7 @@ from itertools import islice
 from gossipsa.core.failover.part import Part, Shared
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, in_parts
-from gossipsa.core.replication.under_way import UNDER_WAY_MAX, UnderWay
+from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -32,7 +32,7 @@ class _Announcements:
         determined."""
         self.due_ns = 0
         """When those are looked at next."""
-        self.under_way = UnderWay(resend_interval_ns=_RESEND_NS)
+        self.under_way = InFlight(resend_interval_ns=_RESEND_NS)
 
     @property
     def has_next(self) -> bool:

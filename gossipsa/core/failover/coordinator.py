@@ -294,19 +294,19 @@ class Coordinator(Part):
 
     # Results of effects
 
-    def _under_way(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
+    def _in_flight(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
         """The client for whose takeover something was done, if that is under way still."""
         case = self._contexts.being_taken(client)
         return case if case is not None and case.attempt.epoch == epoch else None
 
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
-        if (case := self._under_way(client, epoch)) is not None:
+        if (case := self._in_flight(client, epoch)) is not None:
             if case.state is State.ACTIVATING:
                 case.installed.late_install_done()
             self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
-        if (case := self._under_way(client, epoch)) is not None:
+        if (case := self._in_flight(client, epoch)) is not None:
             self._contexts.fire(case, Event.ACTIVATED, now_ns=now_ns)
 
     def removed(
@@ -337,7 +337,7 @@ class Coordinator(Part):
         Returns:
             True if the client has answered, and is not installed: not yet, or not yet anew.
         """
-        case = self._under_way(client, epoch)
+        case = self._in_flight(client, epoch)
         if case is None:
             return False
         is_missing = case.installed.is_late and case.state is State.ACTIVATING

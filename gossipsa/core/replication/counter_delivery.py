@@ -6,7 +6,7 @@ acknowledged as a whole.
 
 from __future__ import annotations
 
-from gossipsa.core.replication.under_way import ResendTimer
+from gossipsa.core.replication.in_flight import ResendTimer
 from gossipsa.identifiers import ClientId
 
 TOLD_AT_ONCE = 512
@@ -21,7 +21,7 @@ class CounterDelivery:
         self._changed: dict[ClientId, None] = {}
         self._due: tuple[ClientId, ...] = ()
         """The rest of very many: they go in the next runs of the core, and wait for no acknowledgement."""
-        self._under_way: dict[int, tuple[ClientId, ...]] = {}
+        self._in_flight: dict[int, tuple[ClientId, ...]] = {}
         """By number of the message."""
         self._sent_ns = 0
         """When the last one was."""
@@ -35,13 +35,13 @@ class CounterDelivery:
     def take_due(self, *, now_ns: int) -> tuple[ClientId, ...]:
         """Clients whose numbers are to be sent now. They may have gone, or be kept elsewhere, since."""
         if not self._due:
-            if self._under_way:
+            if self._in_flight:
                 if now_ns < self._lost_ns():
                     return ()
-                self._timer.ran_out(clients=sum(map(len, self._under_way.values())))
-                for clients in self._under_way.values():
+                self._timer.ran_out(clients=sum(map(len, self._in_flight.values())))
+                for clients in self._in_flight.values():
                     self._changed.update(dict.fromkeys(clients))
-                self._under_way.clear()
+                self._in_flight.clear()
             if not self._changed:
                 return ()
             self._due = tuple(self._changed)
@@ -51,12 +51,12 @@ class CounterDelivery:
 
     def sent(self, number: int, clients: tuple[ClientId, ...], *, now_ns: int) -> None:
         """A message is under way. No two have the same number."""
-        self._under_way[number] = clients
+        self._in_flight[number] = clients
         self._sent_ns = self._heard_ns = now_ns
 
     def acknowledged(self, number: int, *, now_ns: int) -> None:
         """The replica has what a message said."""
-        if self._under_way.pop(number, None) is not None:
+        if self._in_flight.pop(number, None) is not None:
             self._timer.answered(after_ns=now_ns - self._sent_ns)
             self._heard_ns = now_ns
 
@@ -64,7 +64,7 @@ class CounterDelivery:
         """When to go on, or what is under way counts as lost; may lie in the past."""
         if self._due:
             return self._heard_ns
-        return self._lost_ns() if self._under_way else None
+        return self._lost_ns() if self._in_flight else None
 
     def _lost_ns(self) -> int:
         """A replica that is acknowledging what came before is slow: to send more would make it slower."""

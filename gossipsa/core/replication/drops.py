@@ -12,7 +12,7 @@ from gossipsa.core.model.replication_messages import (
     ReleaseRecords,
     in_parts,
 )
-from gossipsa.core.replication.under_way import UNDER_WAY_MAX, UnderWay
+from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
 from gossipsa.identifiers import ClientId, GatewayName
 
 DROPS_MAX = 100_000
@@ -41,7 +41,7 @@ class Drops:
     def __init__(self, *, repeat_ns: int) -> None:
         self._repeat_ns = repeat_ns
         self._versions: dict[GatewayName, dict[ClientId, RecordVersion]] = {}
-        self._under_way: dict[GatewayName, UnderWay] = {}
+        self._in_flight: dict[GatewayName, InFlight] = {}
         """Of each that has to drop anything."""
         self._due_ns: int | None = None
         """None for at once, if there is anything."""
@@ -59,10 +59,10 @@ class Drops:
         """A gateway has to drop a record, in this version or an earlier one."""
         if gateway not in self._versions:
             self._versions[gateway] = {}
-            self._under_way[gateway] = UnderWay(resend_interval_ns=self._repeat_ns)
+            self._in_flight[gateway] = InFlight(resend_interval_ns=self._repeat_ns)
         versions = self._versions[gateway]
         if len(versions) < DROPS_MAX:
-            self._under_way[gateway].forget(version.client)
+            self._in_flight[gateway].forget(version.client)
             versions[version.client] = version
             self._fresh.setdefault(gateway, {})[version.client] = None
         self._tell_soon(len(versions))
@@ -71,9 +71,9 @@ class Drops:
         """A gateway keeps a client's record again, or has dropped it."""
         versions = self._versions.get(gateway)
         if versions is not None and versions.pop(client, None) is not None:
-            self._under_way[gateway].forget(client)
+            self._in_flight[gateway].forget(client)
             if not versions:
-                del self._versions[gateway], self._under_way[gateway]
+                del self._versions[gateway], self._in_flight[gateway]
                 self._reminded_ns.pop(gateway, None)
             self._forget_successor(client)
 
@@ -82,7 +82,7 @@ class Drops:
         for version in versions:
             wanted = self._versions.get(gateway, {}).get(version.client)
             if wanted is not None and (wanted.epoch, wanted.sequence) <= (version.epoch, version.sequence):
-                self._under_way[gateway].acknowledged(version.client, now_ns=now_ns)
+                self._in_flight[gateway].acknowledged(version.client, now_ns=now_ns)
                 self.cancel(gateway, version.client)
         if gateway in self._versions:
             # There are more.
@@ -153,7 +153,7 @@ class Drops:
             waiting = self._versions.get(name)
             if waiting is None:
                 continue
-            under_way = self._under_way[name]
+            under_way = self._in_flight[name]
             if name not in live:
                 under_way.clear()
                 continue

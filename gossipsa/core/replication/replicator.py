@@ -35,12 +35,12 @@ from gossipsa.core.model.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
 from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX, Delivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.replication.drops import DROPS_MAX, Drops
-from gossipsa.core.replication.lack_of_copies import LackOfCopies
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.owned_index import OwnedIndex
 from gossipsa.core.replication.owned_record import Copy, OwnedRecord
 from gossipsa.core.replication.refusals import Refusals
 from gossipsa.core.replication.store import key_ids
+from gossipsa.core.replication.under_replicated import UnderReplicated
 from gossipsa.core.replication.unprotected_clients import UnprotectedClients
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import (
@@ -106,7 +106,7 @@ class Replicator:
         """By shard, the clients whose copies lie where those of the shard do: see `OwnedRecord.placed_in`."""
         self._deliveries: dict[GatewayInstance, Delivery] = {}
         """To all that have copies of ours, or are to get some."""
-        self.lack = LackOfCopies(wanted=settings.replicas)
+        self.lack = UnderReplicated(wanted=settings.replicas)
         self.immovable = UnprotectedClients()
         self._refusals = Refusals(copies=settings.replicas, level_of=level_of)
         self._touched: dict[ClientId, None] = {}

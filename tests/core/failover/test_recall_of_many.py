@@ -5,7 +5,7 @@ from __future__ import annotations
 from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage
 from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.core.replication.recall import RETURNED_UNASKED_MIN
+from gossipsa.core.replication.recovery_requester import RETURNED_UNASKED_MIN
 from gossipsa.core.swim.messages import MemberState, StateReply
 from gossipsa.identifiers import ClientId, GatewayName
 from tests.hostile.rig import OTHERS, OWN, Other, Rig, update_about

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core.model.replication_messages import RecallRecords, ReturnRecords
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.core.replication.recall import ASKED_MAX, Recall
+from gossipsa.core.replication.recovery_requester import ASKED_MAX, RecoveryRequester
 from gossipsa.identifiers import GatewayName
 
 ME, B, C = GatewayName("a"), GatewayName("b"), GatewayName("c")
@@ -13,8 +13,8 @@ NOTHING = ReturnRecords(records=(), last=True, following=SHARD_COUNT)
 FROM_THE_START = RecallRecords()
 
 
-def make_recall() -> Recall:
-    return Recall(me=ME, now_ns=SECOND)
+def make_recall() -> RecoveryRequester:
+    return RecoveryRequester(me=ME, now_ns=SECOND)
 
 
 def test_ends_as_soon_as_everybody_has_answered() -> None:

@@ -5,7 +5,7 @@ from collections import deque
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.replication.under_way import UnderWay
+from gossipsa.core.replication.in_flight import InFlight
 from gossipsa.identifiers import ClientId
 
 MS = 1_000_000
@@ -16,7 +16,7 @@ CLIENTS = [ClientId(number.to_bytes(16, "big")) for number in range(1_000)]
 @given(delay_ms=st.integers(0, 3_000), each_ms=st.integers(1, 10))
 def test_slow_gateway_is_not_buried_under_repetitions(delay_ms, each_ms):
     """It reads its stream in order. Only until its first answers it is taken for one that hears nothing."""
-    window, under_way = 128, UnderWay(resend_interval_ns=INTERVAL_NS)
+    window, under_way = 128, InFlight(resend_interval_ns=INTERVAL_NS)
     waiting, stream, sendings, now_ns, free_ns = deque(CLIENTS), deque(), 0, 0, 0
     while waiting or under_way:
         while stream and stream[0][0] <= now_ns:
@@ -33,7 +33,7 @@ def test_slow_gateway_is_not_buried_under_repetitions(delay_ms, each_ms):
 
 
 def repeated_at_ms(clients):
-    under_way, times_ms = UnderWay(resend_interval_ns=INTERVAL_NS), []
+    under_way, times_ms = InFlight(resend_interval_ns=INTERVAL_NS), []
     for client in clients:
         under_way.sent(client, now_ns=0)
     for _ in range(6):

@@ -16,7 +16,7 @@ from gossipsa.identifiers import GatewayInstance
 AuditMessage = AuditShards | ShardDifference | AskCells | AskVersions | TellVersions
 
 
-class Audits:
+class RecordAntiEntropy:
     """Both sides of an audit: of our own clients' copies elsewhere, and of the copies here."""
 
     def __init__(self, *, auditor: Auditor, audited: Audited, outbox: Outbox) -> None:

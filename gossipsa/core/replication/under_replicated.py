@@ -7,7 +7,7 @@ from collections.abc import Container
 from gossipsa.identifiers import ClientId
 
 
-class LackOfCopies:
+class UnderReplicated:
     """Those who lack one or more.
 
     Args:

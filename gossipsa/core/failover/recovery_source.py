@@ -13,7 +13,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import ReturnRecords, in_parts
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.core.replication.recall import RETURNED_UNASKED_MIN
+from gossipsa.core.replication.recovery_requester import RETURNED_UNASKED_MIN
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 
 _RETURN_RECORDS_MAX = 64
@@ -22,7 +22,7 @@ _RETURNED_AT_ONCE = 256
 _LOOKED_AT_AT_ONCE = 8_192
 
 
-class Returns(Part):
+class RecoverySource(Part):
     """The other side of adoption.py."""
 
     def gateway_started(self, name: GatewayName, *, live: int) -> None:

@@ -37,7 +37,7 @@ class _Question(msgspec.Struct):
     """Doubled each time: who has more to do than it can is not helped by being asked more."""
 
 
-class Recall:
+class RecoveryRequester:
     """Asks, and collects the answers: of whoever joins for 1.5 s, of those that live for 5 s at most.
 
     An answer is a part of what there is, and the next question asks for the next one: nobody is flooded. It

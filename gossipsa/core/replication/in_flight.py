@@ -40,7 +40,7 @@ class ResendTimer:
         self.wait_ns = min(max(wait_ns, self.interval_ns), _INTERVALS_MAX * self.interval_ns)
 
 
-class UnderWay:
+class InFlight:
     """Clients of whom something was sent, in the order of sending."""
 
     def __init__(self, *, resend_interval_ns: int) -> None:
