@@ -22,7 +22,7 @@ from gossipsa.core.mesh.questions import (
 )
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.swim.allowance import SenderAllowances
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, Takeovers, checked_answer
@@ -99,7 +99,7 @@ class MeshQuestions:
         self._number = 0
         self._waiting: dict[tuple[int, GatewayName], trio.MemorySendChannel[bytes]] = {}
         self._asked, self._to_answer = trio.open_memory_channel[HeardFromGateway](_QUESTIONS_MAX)
-        self._allowances = SenderAllowances(per_second=_PER_SECOND, burst=_BURST, senders_max=_SENDERS_MAX)
+        self._allowances = SenderTokenBuckets(per_second=_PER_SECOND, burst=_BURST, senders_max=_SENDERS_MAX)
 
     def hear(self, heard: HeardFromGateway) -> None:
         """Another gateway asks, or answers. Never waits."""

@@ -29,8 +29,8 @@ from gossipsa.core.swim.messages import (
     Message,
     Ping,
     StateReply,
+    SuspicionConfirmation,
     SwimPacket,
-    Testimony,
     Update,
 )
 from gossipsa.core.swim.settings import LAN
@@ -132,11 +132,13 @@ def credentials_of(name: str) -> Keyring:
     return keyring_of(GatewayName(name), ())
 
 
-def _testimony(witness: str, name: str, boot: bytes, incarnation: int) -> Testimony | None:
+def _testimony(witness: str, name: str, boot: bytes, incarnation: int) -> SuspicionConfirmation | None:
     if not witness:
         return None
     statement = statements.suspicion(GatewayName(name), BootId(boot), incarnation)
-    return Testimony(witness=GatewayName(witness), signature=credentials_of(witness).sign(statement))
+    return SuspicionConfirmation(
+        witness=GatewayName(witness), signature=credentials_of(witness).sign(statement)
+    )
 
 
 class Rig:

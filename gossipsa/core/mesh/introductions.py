@@ -15,7 +15,7 @@ import msgspec
 
 from gossipsa.core.model.effects import SendDatagram, SendFrame
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.swim.allowance import Allowance
+from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.greetings import HANDSHAKES
@@ -109,12 +109,12 @@ class Introductions:
         self._is_stopped = False
         self._own_signature = keyring.sign_endpoint(own)
         self._answers = {
-            Channel.DATAGRAM: Allowance(per_second=_ANSWERS_PER_SECOND, burst=_ANSWERS_BURST),
-            Channel.STREAM: Allowance(per_second=_STREAM_ANSWERS_PER_SECOND, burst=_STREAM_ANSWERS_BURST),
+            Channel.DATAGRAM: TokenBucket(per_second=_ANSWERS_PER_SECOND, burst=_ANSWERS_BURST),
+            Channel.STREAM: TokenBucket(per_second=_STREAM_ANSWERS_PER_SECOND, burst=_STREAM_ANSWERS_BURST),
         }
         # A gateway says hello in each version.
         self._hellos = {
-            (channel, version): Allowance(per_second=per_second, burst=burst)
+            (channel, version): TokenBucket(per_second=per_second, burst=burst)
             for channel, per_second, burst in (
                 (Channel.DATAGRAM, _HELLOS_PER_SECOND, _HELLOS_BURST),
                 (Channel.STREAM, _STREAM_HELLOS_PER_SECOND, _STREAM_HELLOS_BURST),

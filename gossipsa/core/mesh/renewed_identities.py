@@ -18,8 +18,8 @@ from msgspec import Meta
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.swim.allowance import SenderAllowances
 from gossipsa.core.swim.member import MemberView
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import Value
@@ -69,7 +69,7 @@ class RenewedIdentities:
         self._newest: dict[GatewayName, bytes] = {}
         self._untold: list[bytes] = []
         self._sends: list[tuple[GatewayName, PassIdentities]] = []
-        self._looks = SenderAllowances(
+        self._looks = SenderTokenBuckets(
             per_second=_LOOKS_PER_SECOND, burst=PEERS_MAX, senders_max=_SENDERS_MAX
         )
         self._is_renewed = False

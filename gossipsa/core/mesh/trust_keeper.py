@@ -12,7 +12,7 @@ from random import Random
 from gossipsa.core.mesh.mesh_message import OfferTrust, PassTrust
 from gossipsa.core.model.effects import RememberTrust
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.swim.allowance import Allowance, SenderAllowances
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import encode
@@ -42,10 +42,10 @@ class TrustKeeper:
         self._random = random
         self._outbox = outbox
         self._sends: list[tuple[GatewayName, OfferTrust | PassTrust]] = []
-        self._passes = SenderAllowances(
+        self._passes = SenderTokenBuckets(
             per_second=_PASSES_PER_SECOND, burst=_PASSES_BURST, senders_max=_SENDERS_MAX
         )
-        self._unsealed = Allowance(per_second=_UNSEALED_PER_SECOND, burst=_UNSEALED_BURST)
+        self._unsealed = TokenBucket(per_second=_UNSEALED_PER_SECOND, burst=_UNSEALED_BURST)
         self._dropped: list[tuple[GatewayName, Refusal]] = []
         self._is_news = False
         self._now_ns = 0

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from gossipsa.core.swim.allowance import Allowance
 from gossipsa.core.swim.messages import (
     BOOT_TAG_BYTES,
     DIGEST_BUCKETS,
@@ -35,6 +34,7 @@ from gossipsa.core.swim.messages import (
 from gossipsa.core.swim.outputs import UpdatesRefused
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.core.swim.targets import RandomSource
+from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.identifiers import BootId, GatewayName
 
 if TYPE_CHECKING:
@@ -266,9 +266,9 @@ class AntiEntropy:
         self._node = node
         self._members = node.members
         self._beat = ExchangeBeat(node.settings, node.random)
-        self._exchanges = Allowance(per_second=EXCHANGES_PER_SECOND, burst=EXCHANGES_BURST)
-        self._states = Allowance(per_second=STATES_PER_SECOND, burst=STATES_BURST)
-        self._fetches = Allowance(per_second=FETCHES_PER_SECOND, burst=FETCHES_PER_SECOND)
+        self._exchanges = TokenBucket(per_second=EXCHANGES_PER_SECOND, burst=EXCHANGES_BURST)
+        self._states = TokenBucket(per_second=STATES_PER_SECOND, burst=STATES_BURST)
+        self._fetches = TokenBucket(per_second=FETCHES_PER_SECOND, burst=FETCHES_PER_SECOND)
 
     def begin(self, *, now_ns: int) -> None:
         """Schedule the first comparison."""

@@ -18,10 +18,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gossipsa.core.swim import credentials as statements
-from gossipsa.core.swim.allowance import Allowance, SenderAllowances
 from gossipsa.core.swim.credentials import Credentials
 from gossipsa.core.swim.member import Member, Ruling
-from gossipsa.core.swim.messages import EVIDENCE_MAX, MemberState, Testimony, Update
+from gossipsa.core.swim.messages import EVIDENCE_MAX, MemberState, SuspicionConfirmation, Update
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from gossipsa.identifiers import GatewayName
 
 if TYPE_CHECKING:
@@ -42,12 +42,12 @@ class Verifier:
 
     def __init__(self, credentials: Credentials, *, members_max: int) -> None:
         self._credentials = credentials
-        self._allowances = SenderAllowances(
+        self._allowances = SenderTokenBuckets(
             per_second=VERIFICATIONS_PER_SECOND,
             burst=max(VERIFICATIONS_BURST_MIN, 4 * members_max),
             senders_max=members_max,
         )
-        self._forgeries = SenderAllowances(
+        self._forgeries = SenderTokenBuckets(
             per_second=FORGERIES_PER_SECOND, burst=FORGERIES_BURST, senders_max=members_max
         )
         self._forged: dict[GatewayName, int] = {}
@@ -70,7 +70,7 @@ class Verifier:
         )
 
     def testifies(
-        self, testimony: Testimony, accusation: Update, sender: GatewayName, *, now_ns: int
+        self, testimony: SuspicionConfirmation, accusation: Update, sender: GatewayName, *, now_ns: int
     ) -> bool:
         """Return True if the testimony is the witness's valid signature for this accusation."""
         statement = statements.suspicion(accusation.member, accusation.boot, accusation.incarnation)
@@ -113,24 +113,26 @@ class Evidence:
         self._members = node.members
         self._verifier = node.verifier
 
-    def testify(self, member: Member) -> Testimony:
+    def testify(self, member: Member) -> SuspicionConfirmation:
         """Return our signed testimony that this member failed a probe."""
         if member.suspicion is not None:
             for testimony in member.suspicion.testimonies:
                 if testimony.witness == self._node.name:
                     return testimony
         statement = statements.suspicion(member.name, member.boot, member.incarnation)
-        return Testimony(witness=self._node.name, signature=self._node.credentials.sign(statement))
+        return SuspicionConfirmation(
+            witness=self._node.name, signature=self._node.credentials.sign(statement)
+        )
 
     def proven(
         self, accusation: Update, sender: GatewayName, *, counted: tuple[GatewayName, ...] = (), now_ns: int
-    ) -> tuple[Testimony, ...]:
+    ) -> tuple[SuspicionConfirmation, ...]:
         """Return the accusation's testimonies that are validly signed by other live members.
 
         Args:
             counted: witnesses to skip because they are already counted.
         """
-        found: dict[GatewayName, Testimony] = {}
+        found: dict[GatewayName, SuspicionConfirmation] = {}
         for testimony in accusation.evidence:
             witness = testimony.witness
             if witness in counted or witness in found or witness == accusation.member:
@@ -157,7 +159,7 @@ class Evidence:
                 witnesses.add(witness)
         return len(witnesses) >= self._node.settings.witnesses_min
 
-    def convicts(self, suspect: Member, *, alone: bool) -> tuple[Testimony, ...]:
+    def convicts(self, suspect: Member, *, alone: bool) -> tuple[SuspicionConfirmation, ...]:
         """Return the testimonies for a verdict, at most EVIDENCE_MAX, or none if there are too few.
 
         Args:
@@ -221,7 +223,7 @@ class Claims:
         self._settings = node.settings
         self._members = node.members
         self._evidence = node.evidence
-        self._doubts = Allowance(per_second=DOUBTS_PER_SECOND, burst=DOUBTS_PER_SECOND)
+        self._doubts = TokenBucket(per_second=DOUBTS_PER_SECOND, burst=DOUBTS_PER_SECOND)
 
     def hear(self, claim: Update, sender: GatewayName, *, quiet: bool, now_ns: int) -> bool:
         """Process one update about another member.

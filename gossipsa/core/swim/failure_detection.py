@@ -29,7 +29,7 @@ from gossipsa.core.swim.messages import (
     Ping,
     PingRequest,
     StreamAck,
-    Testimony,
+    SuspicionConfirmation,
     Update,
 )
 from gossipsa.core.swim.outputs import CoordinateRefused
@@ -282,7 +282,7 @@ class FailureDetector:
             self.accept(suspicion, None, now_ns=now_ns)
         return suspicion
 
-    def confirm(self, member: Member, testimony: Testimony, *, now_ns: int) -> None:
+    def confirm(self, member: Member, testimony: SuspicionConfirmation, *, now_ns: int) -> None:
         """Add a witness to an existing suspicion, and gossip its testimony."""
         events = self._members.confirm(member.name, testimony, now_ns=now_ns)
         if not events:

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 import msgspec
 
 from gossipsa.core.swim.anti_entropy import TableDigest
-from gossipsa.core.swim.messages import EVIDENCE_MAX, MemberState, Testimony, Update, Yielded
+from gossipsa.core.swim.messages import EVIDENCE_MAX, MemberState, SuspicionConfirmation, Update, Yielded
 from gossipsa.core.swim.outputs import (
     Event,
     MemberFailed,
@@ -127,7 +127,7 @@ class Member(msgspec.Struct, kw_only=True):
     signature: bytes = b""
     """The member's signature over its own data."""
     succeeds: bytes = b""
-    evidence: tuple[Testimony, ...] = ()
+    evidence: tuple[SuspicionConfirmation, ...] = ()
     """The testimonies of the verdict. Present only in state FAILED."""
     suspicion: Suspicion | None = None
     """Present exactly in state SUSPECT."""
@@ -155,7 +155,7 @@ class Member(msgspec.Struct, kw_only=True):
         return (self.incarnation, self.boot)
 
     @property
-    def testimonies(self) -> tuple[Testimony, ...]:
+    def testimonies(self) -> tuple[SuspicionConfirmation, ...]:
         """The testimonies against the member, limited to what fits into an update."""
         return (self.evidence if self.suspicion is None else self.suspicion.testimonies)[:EVIDENCE_MAX]
 
@@ -192,7 +192,7 @@ class Member(msgspec.Struct, kw_only=True):
             return None
         return self.accused(self.state, self.testimonies) if self.testimonies else None
 
-    def accused(self, state: MemberState, evidence: tuple[Testimony, ...]) -> Update:
+    def accused(self, state: MemberState, evidence: tuple[SuspicionConfirmation, ...]) -> Update:
         """Build a suspicion or verdict about the member's current incarnation."""
         return Update(
             member=self.name,
@@ -379,7 +379,7 @@ class Membership:
             events.append(MetadataChanged(name=member.name, boot=member.boot, metadata=member.metadata))
         return events
 
-    def confirm(self, name: GatewayName, testimony: Testimony, *, now_ns: int) -> list[Event]:
+    def confirm(self, name: GatewayName, testimony: SuspicionConfirmation, *, now_ns: int) -> list[Event]:
         """Add a witness to a suspicion. Return no event if it is a duplicate or there are enough."""
         member = self._members[name]
         if member.suspicion is None or not member.suspicion.confirm(testimony, now_ns=now_ns):

@@ -60,7 +60,7 @@ class MemberState(IntEnum):
         self.live = value <= 1
 
 
-class Testimony(Struct, frozen=True, array_like=True, kw_only=True):
+class SuspicionConfirmation(Struct, frozen=True, array_like=True, kw_only=True):
     """A witness's signed statement that this instance and incarnation of a member failed its own probe."""
 
     witness: Name
@@ -87,7 +87,7 @@ class Update(
     incarnation: Incarnation
     """Raised only by the member itself, when it refutes a suspicion or changes its own data."""
     state: MemberState
-    evidence: Annotated[tuple[Testimony, ...], Meta(max_length=EVIDENCE_MAX)] = ()
+    evidence: Annotated[tuple[SuspicionConfirmation, ...], Meta(max_length=EVIDENCE_MAX)] = ()
     """The testimonies against the member. Present exactly in the states SUSPECT and FAILED."""
     age_s: Annotated[int, Meta(ge=0, lt=1 << 32)] = 0
     """Seconds since the member failed or left, so that all members forget it at the same time."""

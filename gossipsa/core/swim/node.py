@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.swim.allowance import SenderAllowances
 from gossipsa.core.swim.anti_entropy import AntiEntropy
 from gossipsa.core.swim.claims import Claims, Evidence, Verifier
 from gossipsa.core.swim.coordinates import CoordinateMap
@@ -15,11 +14,12 @@ from gossipsa.core.swim.member import Membership
 from gossipsa.core.swim.outputs import Event
 from gossipsa.core.swim.probe import Prober
 from gossipsa.core.swim.reachability import Reachability, Transport, WayChecks
+from gossipsa.core.swim.reconnect import ReconnectAttempts, SeedCalls
 from gossipsa.core.swim.refutation import OwnClaim, Refutation
-from gossipsa.core.swim.reunion import ReunionCalls, SeedCalls
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.core.swim.suspicion import Flapping, Hearing, LocalHealth
 from gossipsa.core.swim.targets import Circle, RandomSource, SiteRings, WatchList
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
 
 
@@ -79,7 +79,7 @@ class Node:
             settings,
             stream_only=lambda name: not self.reachability.is_open(name, Transport.DATAGRAM),
         )
-        self.senders = SenderAllowances(
+        self.senders = SenderTokenBuckets(
             per_second=settings.updates_per_second_max,
             burst=4 * settings.members_max,
             senders_max=settings.members_max,
@@ -94,5 +94,5 @@ class Node:
         self.claims = Claims(self)
         self.refutation = Refutation(self)
         self.seeds = SeedCalls(settings)
-        self.calls = ReunionCalls(self)
+        self.calls = ReconnectAttempts(self)
         self.exchange = AntiEntropy(self)

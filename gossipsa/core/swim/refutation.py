@@ -27,7 +27,6 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from gossipsa.core.swim import credentials as statements
-from gossipsa.core.swim.allowance import Allowance, SenderAllowances
 from gossipsa.core.swim.claims import words_of
 from gossipsa.core.swim.credentials import Credentials
 from gossipsa.core.swim.member import Member
@@ -41,6 +40,7 @@ from gossipsa.core.swim.messages import (
 )
 from gossipsa.core.swim.outputs import MemberYielded, NameClash, NameLost
 from gossipsa.core.swim.settings import SECOND_NS
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
 
@@ -80,10 +80,10 @@ class OwnClaim:
             metadata=_checked(metadata),
         )
         self._is_signed = False
-        self._accusers = SenderAllowances(
+        self._accusers = SenderTokenBuckets(
             per_second=REFUTATIONS_PER_SECOND, burst=REFUTATIONS_BURST, senders_max=accusers_max
         )
-        self._successions = Allowance(per_second=REFUTATIONS_PER_SECOND, burst=REFUTATIONS_BURST)
+        self._successions = TokenBucket(per_second=REFUTATIONS_PER_SECOND, burst=REFUTATIONS_BURST)
 
     @property
     def incarnation(self) -> int:

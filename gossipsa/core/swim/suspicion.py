@@ -18,7 +18,7 @@ from math import log
 
 import msgspec
 
-from gossipsa.core.swim.messages import Testimony
+from gossipsa.core.swim.messages import SuspicionConfirmation
 from gossipsa.core.swim.outputs import Event, MemberFlapping, MemberJoined, MemberRefuted, MemberSteady
 from gossipsa.core.swim.settings import NEVER_NS, SwimSettings
 from gossipsa.identifiers import GatewayName
@@ -43,7 +43,7 @@ class Suspicion:
         "verdict_heard",
     )
 
-    def __init__(self, *, testimony: Testimony, now_ns: int, settings: SwimSettings) -> None:
+    def __init__(self, *, testimony: SuspicionConfirmation, now_ns: int, settings: SwimSettings) -> None:
         self._settings = settings
         self._testimonies = {testimony.witness: testimony}
         self._asked = 0
@@ -64,7 +64,7 @@ class Suspicion:
         return tuple(self._testimonies)
 
     @property
-    def testimonies(self) -> tuple[Testimony, ...]:
+    def testimonies(self) -> tuple[SuspicionConfirmation, ...]:
         """The testimonies, in the order of `witnesses`."""
         return tuple(self._testimonies.values())
 
@@ -72,7 +72,7 @@ class Suspicion:
         """Return False if this witness is already counted, or if there are enough witnesses."""
         return witness not in self._testimonies and len(self._testimonies) <= self._settings.confirmations
 
-    def confirm(self, testimony: Testimony, *, now_ns: int) -> bool:
+    def confirm(self, testimony: SuspicionConfirmation, *, now_ns: int) -> bool:
         """Add a testimony. Return False if it is a duplicate or there are enough."""
         if not self.wants(testimony.witness):
             return False

@@ -26,8 +26,8 @@ from gossipsa.core.swim.messages import (
     StateRequest,
     StreamAck,
     StreamPing,
+    SuspicionConfirmation,
     SwimPacket,
-    Testimony,
     Update,
     Version,
     Yielded,
@@ -52,10 +52,12 @@ def word_of(
     boot: BootId = BOOT,
     incarnation: int = 0,
     author: GatewayName | None = None,
-) -> Testimony:
+) -> SuspicionConfirmation:
     """What a witness signed; an author who is somebody else forges it."""
     statement = statements.suspicion(member, boot, incarnation)
-    return Testimony(witness=witness, signature=MemberCredentials(author or witness).sign(statement))
+    return SuspicionConfirmation(
+        witness=witness, signature=MemberCredentials(author or witness).sign(statement)
+    )
 
 
 def claim(
@@ -112,7 +114,7 @@ boots = st.sampled_from([BOOT, NEW_BOOT, BootId(b"c" * 16)])
 incarnations = st.integers(0, 3) | st.integers(0, 1 << 62)
 sequences = st.integers(0, 5) | st.integers(0, (1 << 32) - 1)
 signatures = st.binary(min_size=64, max_size=64)
-testimonies = st.builds(Testimony, witness=gateway_names, signature=signatures)
+testimonies = st.builds(SuspicionConfirmation, witness=gateway_names, signature=signatures)
 updates = st.builds(
     Update,
     member=gateway_names,

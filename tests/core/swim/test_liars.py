@@ -55,14 +55,16 @@ class Mesh:
         """The victim's own, as the liar knows them."""
         return self.network.swim(self.victim)._own.update()
 
-    def testimony(self, witness: GatewayName, *, author: GatewayName | None = None) -> messages.Testimony:
+    def testimony(
+        self, witness: GatewayName, *, author: GatewayName | None = None
+    ) -> messages.SuspicionConfirmation:
         words = self.words()
         statement = statements.suspicion(words.member, words.boot, words.incarnation)
-        return messages.Testimony(
+        return messages.SuspicionConfirmation(
             witness=witness, signature=MemberCredentials(author or witness).sign(statement)
         )
 
-    def accuse(self, state: MemberState, *evidence: messages.Testimony) -> Update:
+    def accuse(self, state: MemberState, *evidence: messages.SuspicionConfirmation) -> Update:
         words = self.words()
         return Update(
             member=words.member,

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.swim.reunion import ReunionBeat, SeedCalls
+from gossipsa.core.swim.reconnect import ReconnectTimer, SeedCalls
 from gossipsa.core.swim.settings import LAN, SECOND_NS
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
@@ -86,7 +86,7 @@ def test_seeds_called_in_vain_make_room_for_new_ones() -> None:
 
 
 def test_failed_members_are_called_in_turn_one_each_interval() -> None:
-    beat = ReunionBeat(LAN, Random(1))
+    beat = ReconnectTimer(LAN, Random(1))
     failed = list(OTHERS[:3])
     called: list[GatewayName] = []
     for _ in range(6):
@@ -100,7 +100,7 @@ def test_failed_members_are_called_in_turn_one_each_interval() -> None:
 
 
 def test_in_a_large_mesh_each_calls_the_same_one_more_rarely() -> None:
-    beat = ReunionBeat(LAN, Random(1))
+    beat = ReconnectTimer(LAN, Random(1))
     calls = 0
     for _ in range(1_000):
         calls += beat.due([OTHERS[0]], live=160, now_ns=beat.next_deadline_ns()) is not None
@@ -108,4 +108,4 @@ def test_in_a_large_mesh_each_calls_the_same_one_more_rarely() -> None:
 
 
 def test_nobody_is_called_when_nobody_failed() -> None:
-    assert ReunionBeat(LAN, Random(1)).due([], live=3, now_ns=0) is None
+    assert ReconnectTimer(LAN, Random(1)).due([], live=3, now_ns=0) is None

@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.swim.allowance import Allowance, SenderAllowances
 from gossipsa.core.swim.member import RoundTrip
 from gossipsa.core.swim.settings import LAN, MILLISECOND_NS, SECOND_NS
 from gossipsa.core.swim.suspicion import LocalHealth
+from gossipsa.core.swim.token_bucket import SenderTokenBuckets, TokenBucket
 from tests.core.swim.claims import OTHERS, THEM, US
 
 rtts_ns = st.integers(0, 2 * SECOND_NS)
@@ -69,7 +69,7 @@ def test_health_is_bounded_both_ways() -> None:
 
 @given(st.lists(st.tuples(st.integers(0, 20), st.integers(0, SECOND_NS)), max_size=50))
 def test_allowance_grants_no_more_than_burst_and_rate(asks: list[tuple[int, int]]) -> None:
-    allowance = Allowance(per_second=10, burst=5)
+    allowance = TokenBucket(per_second=10, burst=5)
     now_ns = granted = 0
     for wanted, later_ns in asks:
         now_ns += later_ns
@@ -78,7 +78,7 @@ def test_allowance_grants_no_more_than_burst_and_rate(asks: list[tuple[int, int]
 
 
 def test_allowance_refills() -> None:
-    allowance = Allowance(per_second=10, burst=5)
+    allowance = TokenBucket(per_second=10, burst=5)
     assert allowance.take(9, 0) == 5
     assert allowance.take(1, 0) == 0
     assert allowance.take(9, SECOND_NS // 5) == 2
@@ -86,7 +86,7 @@ def test_allowance_refills() -> None:
 
 
 def test_senders_do_not_use_up_each_others_allowance_and_are_bounded() -> None:
-    allowances = SenderAllowances(per_second=1, burst=5, senders_max=2)
+    allowances = SenderTokenBuckets(per_second=1, burst=5, senders_max=2)
     assert allowances.take(THEM, 9, 0) == 5
     assert allowances.take(US, 9, 0) == 5
     assert allowances.take(US, 9, 0) == 0

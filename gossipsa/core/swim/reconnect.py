@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from gossipsa.core.swim.allowance import Allowance
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.reachability import Transport
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.core.swim.targets import RandomSource
+from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import GatewayName
 
@@ -103,7 +103,7 @@ class SeedCalls:
         return call is not None and call.tries > 1
 
 
-class ReunionBeat:
+class ReconnectTimer:
     """Schedules pings to failed members, one member at a time."""
 
     def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
@@ -140,14 +140,16 @@ RETURN_CALLS = 4
 """Number of failed members to ping when one returns, since they may have been cut off together."""
 
 
-class ReunionCalls:
+class ReconnectAttempts:
     """Pings failed members. If one answers, the exchange lets both sides correct their member tables."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
         self._members = node.members
-        self._beat = ReunionBeat(node.settings, node.random)
-        self._callbacks = Allowance(per_second=node.settings.reunion_burst, burst=node.settings.reunion_burst)
+        self._beat = ReconnectTimer(node.settings, node.random)
+        self._callbacks = TokenBucket(
+            per_second=node.settings.reunion_burst, burst=node.settings.reunion_burst
+        )
 
     def next_deadline_ns(self) -> int | None:
         """Return when the next ping is due, or None if no member has failed."""

@@ -6,7 +6,7 @@ from gossipsa.core.swim.settings import SECOND_NS
 from gossipsa.identifiers import GatewayName
 
 
-class Allowance:
+class TokenBucket:
     """A token bucket that starts full and refills at a constant rate, up to `burst`."""
 
     __slots__ = ("_burst", "_filled_ns", "_level_ns", "_token_ns")
@@ -31,14 +31,14 @@ class Allowance:
         self._level_ns = min(self._level_ns + count * self._token_ns, self._burst * self._token_ns)
 
 
-class SenderAllowances:
+class SenderTokenBuckets:
     """One token bucket per sender. Beyond `senders_max`, the oldest bucket is discarded."""
 
     def __init__(self, *, per_second: int, burst: int, senders_max: int) -> None:
         self._per_second = per_second
         self._burst = burst
         self._senders_max = senders_max
-        self._allowances: dict[GatewayName, Allowance] = {}
+        self._allowances: dict[GatewayName, TokenBucket] = {}
 
     def take(self, sender: GatewayName, wanted: int, now_ns: int) -> int:
         """Use up to `wanted` tokens of a sender and return how many were granted."""
@@ -46,7 +46,7 @@ class SenderAllowances:
         if allowance is None:
             if len(self._allowances) >= self._senders_max:
                 del self._allowances[next(iter(self._allowances))]
-            allowance = self._allowances[sender] = Allowance(per_second=self._per_second, burst=self._burst)
+            allowance = self._allowances[sender] = TokenBucket(per_second=self._per_second, burst=self._burst)
         return allowance.take(wanted, now_ns)
 
     def give_back(self, sender: GatewayName, count: int) -> None:
