@@ -1,7 +1,7 @@
 """Carries out the core's effects on a simulated host.
 
 Effects on clients are passed to the daemon's own procedures (`ClientInstaller`, `ClientKeeper` and
-`NumberKeeper`), which run against a simulated kernel and IKE daemon. The driver only decides when they run:
+`SequenceNumberFence`), which run against a simulated kernel and IKE daemon. The driver only decides when they run:
 in order for each client, after a random delay, one client per batch. If the process dies, a procedure stops
 where it is and the host keeps whatever it had changed.
 """
@@ -16,8 +16,8 @@ from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import traffic_pairs
-from gossipsa.backends.install.number_keeper import NumberKeeper
 from gossipsa.backends.install.packet_limits import lane_limit
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Answer, SaId, SetNumbers, SetPacketLimit
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect, OutboundNumbers
@@ -79,7 +79,7 @@ class Driver:
         self._installer = self.installer_class(backends, report=self._report)
         self._keeper = self.keeper_class(backends, self._installer, report=self._report)
         self._checker = ClientChecker(backends)
-        numbers = NumberKeeper(backends, report=self._report)
+        numbers = SequenceNumberFence(backends, report=self._report)
         self._procedures = procedures_by_effect(self._installer, self._keeper, numbers)
 
     def carry_out(self, effect: Effect) -> None:

@@ -10,8 +10,8 @@ import trio
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.install.backends import SAS_AT_ONCE, Backends
 from gossipsa.backends.install.client_parts import SaPair, counters_of, sa_pairs
-from gossipsa.backends.install.number_keeper import NumberKeeper
 from gossipsa.backends.install.packet_limits import needs_fence
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
@@ -41,7 +41,7 @@ class CounterReader:
     def __init__(
         self,
         backends: Backends,
-        numbers: NumberKeeper,
+        numbers: SequenceNumberFence,
         *,
         interval_s: float,
         counts: Counts,

@@ -16,7 +16,7 @@ from trio.lowlevel import ParkingLot
 from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_installer import ClientInstaller, RouteAnew
 from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.core.model.effects import (
     ActivateClient,
     AdoptClients,
@@ -113,7 +113,7 @@ Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
 
 
 def procedures_by_effect(
-    clients: ClientInstaller, keeper: ClientKeeper, numbers: NumberKeeper
+    clients: ClientInstaller, keeper: ClientKeeper, numbers: SequenceNumberFence
 ) -> Mapping[type[Effect], tuple[Procedure, ...]]:
     """Return the procedures that carry out each kind of effect, in order. The simulator runs them too."""
     return {
@@ -194,7 +194,7 @@ class Installer:
         clients: ClientInstaller,
         keeper: ClientKeeper,
         checker: ClientChecker,
-        numbers: NumberKeeper,
+        numbers: SequenceNumberFence,
         answer: Callable[[Input], Awaitable[None]],
         ike_daemon_seen: trio.Event,
         report: Callable[[Report], None],

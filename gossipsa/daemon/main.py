@@ -27,10 +27,10 @@ from gossipsa.daemon.collector import freeze_survivors
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.event_log import EventLog, EventLogHandler
+from gossipsa.daemon.graceful_restart import Successor, addressee, end_running
 from gossipsa.daemon.hardening import harden_process
 from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.daemon.service import Service, open_service
-from gossipsa.daemon.succession import Successor, addressee, end_running
 from gossipsa.daemon.supervisor import (
     HA_SOCKET_NAME,
     feed_watchdog,

@@ -17,7 +17,7 @@ from gossipsa.backends.install.backends import Backends
 from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
@@ -49,6 +49,7 @@ from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.examiner import Examiner
 from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.graceful_restart import Successor
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
 from gossipsa.daemon.installer import Installer
@@ -65,7 +66,6 @@ from gossipsa.daemon.state_files import is_drained, read_called_owners, read_mem
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
-from gossipsa.daemon.succession import Successor
 from gossipsa.daemon.takeover_progress import ProgressWatch
 from gossipsa.daemon.udp import MeshSocket, open_udp
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
@@ -212,7 +212,7 @@ class Service:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
         backends = Backends(self._kernel, self._ike, announces_own=announces_own)
         clients = ClientInstaller(backends, report=self._log.report, guards=self._guards)
-        numbers = NumberKeeper(backends, report=self._log.report)
+        numbers = SequenceNumberFence(backends, report=self._log.report)
         self._ike_daemon_seen = trio.Event()
         self._installer = Installer(
             clients=clients,

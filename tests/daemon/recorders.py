@@ -18,7 +18,7 @@ from gossipsa.backends.install.backends import Backends
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import inbound_id, outbound_id
-from gossipsa.backends.install.number_keeper import NumberKeeper
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import (
     Answer,
     ClientRoute,
@@ -304,7 +304,7 @@ class Bench:
         self.backends = Backends(self.kernel, self.ike, announces_own=announces_own)
         self.installer = ClientInstaller(self.backends, report=self.reports.append)
         self.keeper = ClientKeeper(self.backends, self.installer, report=self.reports.append)
-        self.numbers = NumberKeeper(self.backends, report=self.reports.append)
+        self.numbers = SequenceNumberFence(self.backends, report=self.reports.append)
 
     async def activate(self, *batch: ActivateClient) -> tuple[Input, ...]:
         """Both parts of an activation."""

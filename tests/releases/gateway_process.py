@@ -18,7 +18,7 @@ from examples.demo.client_states import invent_client
 from examples.demo.mesh_files import GatewayFiles
 
 from gossipsa.daemon.admin_client import DaemonUnreachableError, ask_daemon
-from gossipsa.daemon.succession import listening_process
+from gossipsa.daemon.graceful_restart import listening_process
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.levels import encode_at

@@ -11,7 +11,7 @@ import pytest
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
 from gossipsa.daemon.admin_client import ask_daemon
-from gossipsa.daemon.succession import SuccessionError, Successor, listening_process
+from gossipsa.daemon.graceful_restart import GracefulRestartError, Successor, listening_process
 from tests.daemon.test_process import Supervisor, running
 from tests.releases.earlier_release import FIRST, NoHistoryError
 
@@ -69,5 +69,5 @@ def test_daemon_goes_on_if_the_other_release_cannot(files: GatewayFiles, tmp_pat
 
 async def test_nobody_goes_back_to_what_the_mesh_refuses(tmp_path: Path) -> None:
     successor = Successor(tmp_path / "gossipsa.toml", {}, refuses_first=lambda: True)
-    with pytest.raises(SuccessionError, match="cannot downgrade to version"):
+    with pytest.raises(GracefulRestartError, match="cannot downgrade to version"):
         await successor.start(FIRST.program)

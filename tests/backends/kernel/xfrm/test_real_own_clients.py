@@ -4,8 +4,8 @@ from gossipsa.backends.install.backends import Backends
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import outbound_id
-from gossipsa.backends.install.number_keeper import NumberKeeper
 from gossipsa.backends.install.packet_limits import CREATOR_LAST
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.model.effects import AdoptClients, Report
@@ -23,7 +23,7 @@ async def test_nothing_is_written_before_numbers_come_near_those_of_others(real_
     reports: list[Report] = []
     backends = Backends(kernel, ike)
     keeper = ClientKeeper(backends, ClientInstaller(backends, report=reports.append), report=reports.append)
-    numbers = NumberKeeper(backends, report=reports.append)
+    numbers = SequenceNumberFence(backends, report=reports.append)
     reader = CounterReader(backends, numbers, interval_s=1.0, counts=Counts(), report=reports.append)
     before = run("ip -s xfrm state")
     assert "soft (INF)(packets), hard (INF)(packets)" in before

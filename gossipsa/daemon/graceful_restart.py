@@ -30,7 +30,7 @@ _CREDENTIALS = struct.Struct("3i")
 """struct ucred: process, user, group."""
 
 
-class SuccessionError(GossipsaError):
+class GracefulRestartError(GossipsaError):
     """The running daemon goes on, or does not end."""
 
 
@@ -80,25 +80,25 @@ class Successor:
             SuccessionError: it ended instead, cannot be started, or there is one already.
         """
         if _ends_for_good():
-            raise SuccessionError(
+            raise GracefulRestartError(
                 "cannot restart in place: gossipsa runs under a supervisor or as the first process of a "
                 "container. Restart it through the supervisor"
             )
         if self.pid is not None:
-            raise SuccessionError(f"a restart is already in progress (new process {self.pid})")
+            raise GracefulRestartError(f"a restart is already in progress (new process {self.pid})")
         self._waits = False
         if program is None:
             await self._run(_own_command())
         elif await _can_replace(program):
             await self._run([str(program), "run", "--config", str(self._configuration), REPLACE])
         elif self._refuses_first():
-            raise SuccessionError(
+            raise GracefulRestartError(
                 "cannot downgrade to version 0.1.0: the mesh refuses that version since `gossipsa "
                 "authority end-upgrade`"
             )
         else:
             await self._run_waiting(program)
-        raise SuccessionError(
+        raise GracefulRestartError(
             f"the new process exited with status {self._process and self._process.returncode}; see the log "
             "for the reason. The old process is still running"
         )
@@ -151,9 +151,9 @@ async def _can_replace(program: Path) -> bool:
             [program, "run", "--help"], capture_stdout=True, stderr=subprocess.DEVNULL, check=False
         )
     except OSError as error:
-        raise SuccessionError(f"{program}: {error.strerror}") from None
+        raise GracefulRestartError(f"{program}: {error.strerror}") from None
     if told.returncode != 0:
-        raise SuccessionError(f"{program} is not a working gossipsa: `run --help` failed")
+        raise GracefulRestartError(f"{program} is not a working gossipsa: `run --help` failed")
     return REPLACE.encode() in told.stdout
 
 
@@ -163,7 +163,7 @@ def _interpreter(program: Path) -> list[str]:
         first = file.readline()
     words = [os.fsdecode(word) for word in first.removeprefix(b"#!").split()]
     if not first.startswith(b"#!") or not any("python" in word for word in words):
-        raise SuccessionError(f"{program}: the first line (#!) does not name a Python interpreter")
+        raise GracefulRestartError(f"{program}: the first line (#!) does not name a Python interpreter")
     return words
 
 
@@ -195,11 +195,13 @@ def end_running(admin_socket: Path) -> None:
     try:
         signal.pidfd_send_signal(running, signal.SIGTERM)
         if not select.select([running], [], [], _END_S)[0]:
-            raise SuccessionError(f"the running gossipsa (process {pid}) did not exit within {_END_S:.0f} s")
+            raise GracefulRestartError(
+                f"the running gossipsa (process {pid}) did not exit within {_END_S:.0f} s"
+            )
     except ProcessLookupError:
         pass
     except PermissionError:
-        raise SuccessionError(
+        raise GracefulRestartError(
             f"cannot stop the running gossipsa (process {pid}): it belongs to another user. Use sudo"
         ) from None
     finally:
@@ -214,7 +216,7 @@ def listening_process(path: Path) -> int | None:
         except (FileNotFoundError, ConnectionRefusedError):
             return None
         except OSError as error:
-            raise SuccessionError(f"{path}: {error.strerror}") from None
+            raise GracefulRestartError(f"{path}: {error.strerror}") from None
         credentials = stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     pid: int = _CREDENTIALS.unpack(credentials)[0]
     return pid

@@ -23,7 +23,7 @@ from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
 
-class NumberKeeper:
+class SequenceNumberFence:
     """Carries out MoveNumbers, CloseWindow and rekeys, in batches of one kind, and fences own keys."""
 
     def __init__(self, backends: Backends, *, report: Callable[[Report], None]) -> None:
