@@ -13,7 +13,7 @@ from typing import BinaryIO, TypeVar
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.file_kinds import KINDS, recognise, wrong_kind
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
-from gossipsa.wire.identity import Identity, decode_identity
+from gossipsa.wire.identity import MeshIdentity, decode_identity
 from gossipsa.wire.text_form import (
     LaterFormatError,
     TextFormError,
@@ -233,17 +233,17 @@ def write_gateway_key(file: Path, seed: bytes) -> None:
     write_private_file(file, base64.b64encode(seed).decode())
 
 
-def read_identity(file: Path) -> Identity:
+def read_identity(file: Path) -> MeshIdentity:
     """Reads an identity as `gossipsa authority issue` prints it. Raises ConfigurationError."""
     return take_text(TextKind.IDENTITY, read_text(file), decode_identity, whence=file)
 
 
-def read_identities(file: Path) -> tuple[Identity, ...]:
+def read_identities(file: Path) -> tuple[MeshIdentity, ...]:
     """Reads a file of several identities, one after the other. Raises ConfigurationError."""
     return take_identities(read_text(file, _IDENTITIES_BYTES_MAX), whence=file)
 
 
-def take_identities(text: str, *, whence: object) -> tuple[Identity, ...]:
+def take_identities(text: str, *, whence: object) -> tuple[MeshIdentity, ...]:
     """Reads several identities, one after the other. Raises ConfigurationError."""
     texts = split_texts(TextKind.IDENTITY, text)
     return tuple(

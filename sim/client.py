@@ -15,7 +15,7 @@ import msgspec
 from gossipsa.backends.kernel.backend import KernelSa, NewSa
 from gossipsa.backends.kernel.covering_network import covering_network, destination_of
 from gossipsa.backends.kernel.direct_install import child_sas
-from gossipsa.backends.kernel.memory_sad import Opened
+from gossipsa.backends.kernel.memory_sad import OpenedPacket
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
@@ -128,7 +128,7 @@ class Client:
     def receive_esp(self, packet: bytes, source: IpAddress) -> None:
         """An ESP packet arrived."""
         opened = self.kernel.open_inbound(packet, destination=self.endpoint.address)
-        if isinstance(opened, Opened):
+        if isinstance(opened, OpenedPacket):
             self.received_ns = self._clock.now_ns
             self.newest_serial = int.from_bytes(opened.payload[:SERIAL_BYTES], "big")
             self.payloads_received += 1

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.memory_sad import InboundDrop, Opened, Operation
+from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import AddressEffect
@@ -341,7 +341,7 @@ class Host:
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
         opened = self.kernel.open_inbound(packet, destination=destination, source=source)
-        if isinstance(opened, Opened):
+        if isinstance(opened, OpenedPacket):
             client = opened.payload[SERIAL_BYTES:].decode()
             self._world.client_heard(client, self)
             self._world.observe(EspAccepted(gateway=self.name, client=client, packet=packet))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from gossipsa.wire.authority import first_trust_list, issue
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
-from gossipsa.wire.identity import SERIAL_BYTES, Identity, make_request
+from gossipsa.wire.identity import SERIAL_BYTES, MeshIdentity, make_request
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.trust import TrustList
 
@@ -22,7 +22,7 @@ class Enrolment:
     """What the operator put on a gateway's disk."""
 
     keys: GatewayKeys
-    identity: Identity
+    identity: MeshIdentity
     trust: TrustList
 
 

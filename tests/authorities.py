@@ -6,7 +6,7 @@ import hashlib
 
 from gossipsa.wire.authority import first_trust_list, issue
 from gossipsa.wire.gateway_keys import GatewayKeys
-from gossipsa.wire.identity import SERIAL_BYTES, Identity, make_request
+from gossipsa.wire.identity import SERIAL_BYTES, MeshIdentity, make_request
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.trust import TrustList
 
@@ -37,7 +37,7 @@ def identity_of(
     zone: str = "",
     not_before_s: int = NOW_S - DAY_S,
     not_after_s: int = NOW_S + 365 * DAY_S,
-) -> Identity:
+) -> MeshIdentity:
     """An identity as the authority issues it; by default of a list that trusts this authority alone."""
     return issue(
         trust or first_trust_list(mesh, authority),

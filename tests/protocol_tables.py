@@ -17,7 +17,7 @@ from msgspec import inspect
 from gossipsa.core.mesh.mesh_message import GatewayMetadata, MeshMessage
 from gossipsa.core.swim.messages import Message
 from gossipsa.identifiers import IpAddress, Secret
-from gossipsa.wire.identity import Identity, IdentityRequest
+from gossipsa.wire.identity import IdentityRequest, MeshIdentity
 from gossipsa.wire.introduction import Introduction
 from gossipsa.wire.levels import kinds_in
 from gossipsa.wire.noise_handshake import SentGreeting
@@ -25,7 +25,7 @@ from gossipsa.wire.trust import TrustList
 
 PAGE = Path(__file__).parents[1] / "docs" / "internals" / "protocol-messages.md"
 _ADDRESS: Any = IpAddress
-_IN_THE_CLEAR = (Introduction, Identity, IdentityRequest, TrustList, SentGreeting)
+_IN_THE_CLEAR = (Introduction, MeshIdentity, IdentityRequest, TrustList, SentGreeting)
 _HEAD = """# Messages between gateways
 
 This page lists every message of the [mesh protocol](protocol.md) with its number and fields. It is generated
@@ -36,7 +36,7 @@ from the message structs by `python -m tests.protocol_tables`; edit their docstr
 - A value after `=` is the default, which applies if the array ends before that field.
 - Fields and messages marked "level 2" are never sent to a gateway of protocol level 1.
 - A field named `boot` is an instance ID. The [architecture](architecture.md#terms) explains the other terms.
-- `Identity` and `Verdict` each name two types. The mesh identity is under "Handshakes, introductions and
+- `MeshIdentity` and `Verdict` each name two types. The mesh identity is under "Handshakes, introductions and
   files", and the IKE identity under "Structures". `ClaimAnswer` uses the enumeration `Verdict`, and
   `TellVerdicts` the structure.
 """

@@ -24,7 +24,7 @@ from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 __all__ = [
-    "ActivateClient",
+    "ActivateIkeSa",
     "Answer",
     "CapabilitiesChanged",
     "ClientChanged",
@@ -51,7 +51,7 @@ class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
     state: ClientState
 
 
-class ActivateClient(msgspec.Struct, frozen=True, kw_only=True):
+class ActivateIkeSa(msgspec.Struct, frozen=True, kw_only=True):
     """Lets the IKE daemon answer for an imported client; one that it serves only gets another message ID."""
 
     client: ClientId
@@ -85,7 +85,7 @@ class IkeDaemon(Protocol):
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]: ...
 
-    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]: ...
+    async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]: ...
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
         """Waits for later requests of clients than before, never for earlier ones."""

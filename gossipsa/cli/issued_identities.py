@@ -13,7 +13,7 @@ from pathlib import Path
 from gossipsa.errors import PeerError
 from gossipsa.key_files import append_to_file
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity, decode_identity
+from gossipsa.wire.identity import MeshIdentity, decode_identity
 from gossipsa.wire.text_form import TextKind, from_text, saved_text, to_text
 from gossipsa.wire.trust import TrustList
 
@@ -30,7 +30,7 @@ class IssuedIdentities:
         is_complete: True if the mesh has no identities but these.
     """
 
-    identities: tuple[Identity, ...]
+    identities: tuple[MeshIdentity, ...]
     is_complete: bool
 
     @property
@@ -49,7 +49,7 @@ def begin_issued(trust_file: Path) -> None:
     append_to_file(issued_file(trust_file), "")
 
 
-def list_issued(trust_file: Path, identity: Identity) -> None:
+def list_issued(trust_file: Path, identity: MeshIdentity) -> None:
     """Adds an identity to the file. Raises ConfigurationError."""
     file = issued_file(trust_file)
     earlier = "" if file.exists() else f"{_EARLIER}\n"

@@ -27,7 +27,7 @@ from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.authority import issue
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import SEEDS_MAX, GatewayRequest, JoinToken, decode_gateway_request
-from gossipsa.wire.identity import SERIAL_BYTES, Identity, IdentityRequest
+from gossipsa.wire.identity import SERIAL_BYTES, IdentityRequest, MeshIdentity
 from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
 from gossipsa.wire.trust import Refusal, TrustList
@@ -189,7 +189,7 @@ def renew_identities(options: argparse.Namespace) -> None:
     trust = read_own_trust_list(options.trust)
     given = [identity for file in options.identity for identity in read_identities(file)]
     issued = issued_under(options.trust, trust)
-    latest: dict[str, Identity] = {}
+    latest: dict[str, MeshIdentity] = {}
     for identity in sorted((*issued.identities, *given), key=lambda each: each.not_before_s):
         latest[identity.name] = identity
     unknown = sorted(set(options.name) - latest.keys())
@@ -246,7 +246,7 @@ def renew_identities(options: argparse.Namespace) -> None:
 
 def _issue_one(
     options: argparse.Namespace, trust: TrustList, request: GatewayRequest, *, name: str, site: str, zone: str
-) -> Identity:
+) -> MeshIdentity:
     """Sign an identity, and warn if its name is in use or easily confused with another."""
     key = open_key(options)
     identity = _sign(
@@ -275,7 +275,7 @@ def _sign(
     zone: str,
     begin_s: int,
     days: int,
-) -> Identity:
+) -> MeshIdentity:
     return issue(
         trust,
         key,
@@ -294,7 +294,7 @@ def _take_request(pieces: Sequence[str], *, whence: str) -> GatewayRequest:
     return take_text(TextKind.REQUEST, text, decode_gateway_request, whence=file or whence)
 
 
-def _seeds(trust_file: Path, trust: TrustList, *, but: Identity) -> Iterable[Endpoint]:
+def _seeds(trust_file: Path, trust: TrustList, *, but: MeshIdentity) -> Iterable[Endpoint]:
     """The addresses of the other admitted gateways whose identities are valid."""
     now_s = but.not_before_s
     identities = issued_under(trust_file, trust).identities
@@ -302,7 +302,7 @@ def _seeds(trust_file: Path, trust: TrustList, *, but: Identity) -> Iterable[End
     return [place for name, place in known_places(trust_file) if name in valid and name != but.name]
 
 
-def _list(trust_file: Path, identity: Identity, place: Endpoint | None) -> None:
+def _list(trust_file: Path, identity: MeshIdentity, place: Endpoint | None) -> None:
     try:
         list_issued(trust_file, identity)
         if place is not None:
@@ -320,7 +320,7 @@ def _plain(name: str) -> str:
     return "".join(name.split()).casefold()
 
 
-def _names(identities: Iterable[Identity]) -> str:
+def _names(identities: Iterable[MeshIdentity]) -> str:
     return ", ".join(identity.name for identity in identities)
 
 

@@ -24,7 +24,7 @@ from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import FilePlan, read_if_present
 from gossipsa.cli.host_setup.planner import preparations
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
-from gossipsa.cli.host_setup.survey import Survey, survey_host
+from gossipsa.cli.host_setup.survey import HostSurvey, survey_host
 from gossipsa.cli.host_setup.toml_edit import set_key
 from gossipsa.cli.host_setup.vrrp_plan import retirement
 from gossipsa.cli.plan_view import advise_steps, advise_warnings
@@ -192,7 +192,7 @@ def _prepare_charon(configuration: Configuration, *, may_restart: bool) -> None:
         advise_steps([*steps, "Check the result: gossipsa doctor"])
 
 
-def _open_steps(survey: Survey, configuration: Configuration) -> list[str]:
+def _open_steps(survey: HostSurvey, configuration: Configuration) -> list[str]:
     """What the operator must do before a restart of charon is of any use."""
     options = SetupOptions(config=configuration.file)
     try:
@@ -205,7 +205,7 @@ def _open_steps(survey: Survey, configuration: Configuration) -> list[str]:
     return plan.steps
 
 
-def _wait_for_charon(vici: Path) -> Survey:
+def _wait_for_charon(vici: Path) -> HostSurvey:
     """Survey the host once charon answers, or after a timeout. starter returns before charon is up."""
     deadline_s = time.monotonic() + _WAIT_S
     while (survey := survey_host(vici)).charon is None and time.monotonic() < deadline_s:

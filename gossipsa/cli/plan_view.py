@@ -8,10 +8,10 @@ from collections.abc import Iterator, Sequence
 from gossipsa.backends.strongswan.pool_listing import Pool
 from gossipsa.cli.advice import advise
 from gossipsa.cli.host_setup.plan import FilePlan
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 
 
-def advise_survey(survey: Survey) -> None:
+def advise_survey(survey: HostSurvey) -> None:
     """Show the host's addresses, charon and its pools."""
     notes = {each.address: ", keepalived" for each in survey.keepalived.addresses}
     addresses = (

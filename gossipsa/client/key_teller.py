@@ -21,17 +21,17 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     HEADER,
     NETLINK_XFRM,
     NLM_F_REQUEST,
-    Refusal,
+    NetlinkRefusal,
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import (
     ALGORITHM_NAME_BYTES,
     IPPROTO_ESP,
-    Attribute,
-    MessageType,
     UserSaInfo,
     UserSaInfoField,
+    XfrmAttribute,
+    XfrmMessageType,
     pack_address,
 )
 from gossipsa.client.privileges import CAP_NET_ADMIN, keep_capabilities
@@ -51,9 +51,9 @@ _ANSWER_BYTES_MAX = 4096
 _KEY_BITS = struct.Struct(f"={ALGORITHM_NAME_BYTES}xI")
 _HEADER_BYTES = {
     # xfrm_algo, and those that have the length of the ICV as well.
-    Attribute.ALG_CRYPT: ALGORITHM_NAME_BYTES + 4,
-    Attribute.ALG_AEAD: ALGORITHM_NAME_BYTES + 8,
-    Attribute.ALG_AUTH_TRUNC: ALGORITHM_NAME_BYTES + 8,
+    XfrmAttribute.ALG_CRYPT: ALGORITHM_NAME_BYTES + 4,
+    XfrmAttribute.ALG_AEAD: ALGORITHM_NAME_BYTES + 8,
+    XfrmAttribute.ALG_AUTH_TRUNC: ALGORITHM_NAME_BYTES + 8,
 }
 
 logger = logging.getLogger(__name__)
@@ -147,9 +147,9 @@ async def serve_keys(channel: socket.socket) -> None:
 async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
     """Raises KernelError."""
     size = HEADER.size + len(sa_id)
-    request = bytearray(HEADER.pack(size, MessageType.GETSA, NLM_F_REQUEST, 0, 0) + sa_id)
+    request = bytearray(HEADER.pack(size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0) + sa_id)
     (found,) = await kernel.ask([request], _derived)
-    if not isinstance(found, Refusal):
+    if not isinstance(found, NetlinkRefusal):
         return found
     if found.errno != errno.ESRCH:
         raise found.to_error(_WHAT)
@@ -160,7 +160,7 @@ async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
         return _derived(buffer, start, end) if known_id == sa_id else None
 
     # One with a mark is not found by its SPI.
-    request = bytearray(HEADER.pack(HEADER.size, MessageType.GETSA, NLM_F_REQUEST, 0, 0))
+    request = bytearray(HEADER.pack(HEADER.size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0))
     all_found = await kernel.dump(request, decode, what=_WHAT)
     return all_found[0] if all_found else None
 
@@ -171,10 +171,10 @@ def _derived(buffer: memoryview, start: int, end: int) -> Secret | None:
     for kind, value, value_end in split_attributes(buffer, start + UserSaInfoField.layout.size, end):
         if kind in _HEADER_BYTES:
             (bits,) = _KEY_BITS.unpack_from(buffer, value)
-            first = value + _HEADER_BYTES[Attribute(kind)]
+            first = value + _HEADER_BYTES[XfrmAttribute(kind)]
             keys[kind] = bytes(buffer[first : min(first + (bits + 7) // 8, value_end)])
-    encryption = keys.get(Attribute.ALG_AEAD) or keys.get(Attribute.ALG_CRYPT, b"")
-    integrity = keys.get(Attribute.ALG_AUTH_TRUNC, b"")
+    encryption = keys.get(XfrmAttribute.ALG_AEAD) or keys.get(XfrmAttribute.ALG_CRYPT, b"")
+    integrity = keys.get(XfrmAttribute.ALG_AUTH_TRUNC, b"")
     if not encryption + integrity:
         return None
     if not any(encryption + integrity):

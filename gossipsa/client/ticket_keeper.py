@@ -21,7 +21,7 @@ from gossipsa.client.pinhole_keeper import may_be_gateway
 from gossipsa.core.model.ticket_datagrams import (
     NONCE_BYTES,
     BringTicket,
-    Fetch,
+    FetchTicket,
     Issued,
     Outcome,
     Outdated,
@@ -274,7 +274,7 @@ class TicketKeeper:
         is_soon = kept.unanswered <= _SILENT_AFTER
         kept.fetch_ns = now_ns + (_FETCH_AGAIN_NS if is_soon else _FETCH_INTERVAL_NS)
         edition = kept.issued.edition if kept.issued is not None else b""
-        fetch = Fetch(key=self._key.public, edition=edition)
+        fetch = FetchTicket(key=self._key.public, edition=edition)
         connection = kept.connection
         kept.fetched = seal(connection.knock, fetch, key=key, nonce=self._entropy(NONCE_BYTES))
         return AgentDatagram(connection.local, connection.gateway, kept.fetched)

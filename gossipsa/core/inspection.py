@@ -16,7 +16,7 @@ from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord, Version
-from gossipsa.core.outages import Takeovers, find_unserved
+from gossipsa.core.outages import TakeoverHistory, find_unserved
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -86,7 +86,7 @@ class Inspection:
         self._described: dict[ClientId, tuple[_Aspect, ClientStatus]] = {}
         """What was said of clients last, and of what: whoever watches asks often, and little has changed."""
         self._history = History(me.gateway)
-        self._takeovers = Takeovers(me.gateway)
+        self._takeovers = TakeoverHistory(me.gateway)
         self._rehearsal: Rehearsal | None = None
         self._plan = FailoverPlan(
             own=me.gateway,

@@ -21,19 +21,19 @@ from gossipsa.core.failover.client_context import OthersClaims
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.identifiers import ClientId, GatewayInstance
 
 
-class JointRules(Part):
+class JointRules(FailoverComponent):
     """In three parts, as each leads to work that is done later in the same run."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         adoption: Adoption,
         announcer: Announcer,

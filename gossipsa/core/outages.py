@@ -51,7 +51,7 @@ class _Takeover:
         self.untold = 0
 
 
-class Takeovers:
+class TakeoverHistory:
     """Remembers the latest takeovers, client by client. Times use the core's clock."""
 
     def __init__(self, own: GatewayName) -> None:

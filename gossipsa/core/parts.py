@@ -28,7 +28,7 @@ from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.notices import Notices
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.core.failover.own_clients import OwnClients
-from gossipsa.core.failover.part import Shared
+from gossipsa.core.failover.part import FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.planned_moves import PlannedMoves
 from gossipsa.core.failover.protection import OwnerChecks
@@ -110,7 +110,7 @@ class Parts:
             peers=peers,
             places=self.service_addresses.places,
         )
-        shared = Shared(
+        shared = FailoverDependencies(
             me=me,
             settings=settings,
             peers=peers,

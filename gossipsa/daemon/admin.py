@@ -34,7 +34,7 @@ from gossipsa.key_files import take_identities
 from gossipsa.plain_text import encodable
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.codec import Decoder, MessageDecodeError
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 
 REQUEST_BYTES_MAX = 256 << 10
 _CONNECTIONS_MAX = 32
@@ -100,7 +100,7 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """True: empty this gateway. False: use it again. Returns why a restart would undo that, or nothing."""
     offer: Callable[[ClientId, ClientState], Awaitable[None]] | None
     """None: clients come from the IKE daemon. Raises GossipsaError."""
-    renew: Callable[[tuple[Identity, ...]], Awaitable[None]] | None = None
+    renew: Callable[[tuple[MeshIdentity, ...]], Awaitable[None]] | None = None
     """Takes renewed identities, of any gateways; None: takes none."""
     address: Callable[[str, str, str], Awaitable[None]] | None = None
     """Does something about a service address: which, `move`, `pin` or `unpin`, and where to. Raises

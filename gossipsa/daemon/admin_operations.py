@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from gossipsa.daemon.gateway_answers import Events, Found, Takeovers
+from gossipsa.daemon.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.examination import Examination
 from gossipsa.status import GatewayStatus, Rehearsal, Unserved
 
@@ -67,6 +67,6 @@ OPERATIONS = {
         asks_mesh=True,
     ),
     "takeovers": Operation(
-        "Returns the timelines of recent takeovers.", ("alone",), Takeovers, asks_mesh=True
+        "Returns the timelines of recent takeovers.", ("alone",), TakeoversAnswer, asks_mesh=True
     ),
 }

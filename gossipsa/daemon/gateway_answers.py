@@ -45,7 +45,7 @@ class Events(msgspec.Struct, frozen=True, kw_only=True):
     """The events, oldest first; at most 512."""
 
 
-class Takeovers(msgspec.Struct, frozen=True, kw_only=True):
+class TakeoversAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """One gateway's answer to `takeovers`."""
 
     takeovers: tuple[TakeoverAccount, ...]
@@ -65,7 +65,7 @@ _KINDS: dict[str, type[msgspec.Struct]] = {
     "rehearse": Rehearsal,
     "events": Events,
     "unserved": Unserved,
-    "takeovers": Takeovers,
+    "takeovers": TakeoversAnswer,
     "give-back": _Agreement,
 }
 
@@ -110,7 +110,7 @@ def _attributed(answer: msgspec.Struct, sender: str) -> msgspec.Struct:
             answer = replace(answer, events=_events(answer.events, sender))
         case Found():
             answer = replace(answer, clients=tuple(_explanation(each, sender) for each in answer.clients))
-        case Takeovers():
+        case TakeoversAnswer():
             answer = replace(answer, takeovers=tuple(replace(each, own=sender) for each in answer.takeovers))
     return answer
 

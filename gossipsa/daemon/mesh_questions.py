@@ -25,7 +25,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer
 from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, Takeovers, checked_answer
+from gossipsa.daemon.gateway_answers import Events, Found, InvalidAnswerError, TakeoversAnswer, checked_answer
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.daemon.version import release
 from gossipsa.errors import GossipsaError
@@ -52,7 +52,7 @@ _BURST = 64
 _SENDERS_MAX = 1_024
 
 
-class UnknownGatewayError(GossipsaError):
+class GatewayNotFoundError(GossipsaError):
     """Nobody of that name was ever seen here."""
 
 
@@ -165,7 +165,7 @@ class MeshQuestions:
                 (unserved,) = await _some_at_a_time(self._inspection.unserved(), most=1)
                 return unserved
             case "takeovers":
-                return Takeovers(takeovers=self._inspection.takeovers(now_ns=now_ns))
+                return TakeoversAnswer(takeovers=self._inspection.takeovers(now_ns=now_ns))
             case _:
                 return {"error": f"this version of gossipsa does not support the query {question.topic}"}
 
@@ -200,7 +200,7 @@ class MeshQuestions:
         UnknownGatewayError."""
         name = GatewayName(gateway or self._inspection.name)
         if not self._inspection.knows(name):
-            raise UnknownGatewayError(
+            raise GatewayNotFoundError(
                 f"the mesh has no gateway named {name[:64]}; `gossipsa members` lists them"
             )
         peers = dict(self._inspection.live_peers())
@@ -291,3 +291,7 @@ async def _some_at_a_time(found: Iterator[T | None], *, most: int) -> list[T]:
             await trio.lowlevel.checkpoint()
     await trio.lowlevel.checkpoint()
     return taken
+
+
+UnknownGatewayError = GatewayNotFoundError
+"""The name in earlier releases."""

@@ -72,7 +72,7 @@ from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
@@ -392,7 +392,7 @@ class Service:
             )
         await self._loop.inputs.send(TrustListGiven(trust_list=trust_list))
 
-    async def _renew(self, identities: tuple[Identity, ...]) -> None:
+    async def _renew(self, identities: tuple[MeshIdentity, ...]) -> None:
         await self._loop.inputs.send(IdentitiesGiven(identities=tuple(map(encode, identities))))
 
     def _status(self) -> GatewayStatus:

@@ -26,7 +26,7 @@ from gossipsa.key_files import (
     trust_list_text,
 )
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format, saved_text
 from gossipsa.wire.trust import TrustList
 
@@ -66,7 +66,7 @@ def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
     return configured
 
 
-def newest_identity(configured: Identity, directory: Path) -> Identity:
+def newest_identity(configured: MeshIdentity, directory: Path) -> MeshIdentity:
     """The identity that the mesh brought here in place of the configured one, if it did."""
     renewed = [identity for identity in _kept_identities(directory) if identity.renews(configured)]
     return max(renewed, key=lambda identity: identity.not_before_s, default=configured)
@@ -143,7 +143,7 @@ def _put(file: Path, data: bytes) -> None:
     replace_file(file, data)
 
 
-def _kept_identities(directory: Path) -> tuple[Identity, ...]:
+def _kept_identities(directory: Path) -> tuple[MeshIdentity, ...]:
     file = directory / IDENTITIES_FILE
     try:
         return read_identities(file) if file.exists() else ()

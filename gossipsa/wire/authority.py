@@ -10,7 +10,7 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import GatewayName
-from gossipsa.wire.identity import SERIAL_BYTES, Identity, IdentityRequest, sign_identity
+from gossipsa.wire.identity import SERIAL_BYTES, IdentityRequest, MeshIdentity, sign_identity
 from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
 from gossipsa.wire.trust import (
     RevokedName,
@@ -46,7 +46,7 @@ def issue(
     serial: bytes,
     not_before_s: int,
     not_after_s: int,
-) -> Identity:
+) -> MeshIdentity:
     """Issue a mesh identity for the keys in a request.
 
     Args:
@@ -74,7 +74,7 @@ def issue(
                 authority.public,
                 bytes(SIGNATURE_BYTES),
             ),
-            Identity,
+            MeshIdentity,
         )
     except msgspec.ValidationError as error:
         raise AuthorityError(f"cannot issue the mesh identity: {error}") from None

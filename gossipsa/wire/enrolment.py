@@ -18,8 +18,8 @@ from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value
 from gossipsa.wire.identity import (
     IDENTITY_BYTES_MAX,
-    Identity,
     IdentityRequest,
+    MeshIdentity,
     Place,
     decode_identity,
     decode_request,
@@ -57,7 +57,7 @@ class JoinToken(Value, frozen=True):
 class Invitation(Value, frozen=True):
     """A decoded join token whose signatures have been verified."""
 
-    identity: Identity
+    identity: MeshIdentity
     trust: TrustList
     seeds: tuple[Endpoint, ...]
     seed_names: tuple[SeedName, ...] = ()

@@ -37,7 +37,7 @@ class IdentityError(PeerError):
     """A mesh identity or identity request is malformed, or its signature is invalid."""
 
 
-class Identity(Value, frozen=True):
+class MeshIdentity(Value, frozen=True):
     """A mesh identity: a gateway's certificate. The `TrustList` decides whether its authority is trusted.
 
     Raises:
@@ -68,10 +68,10 @@ class Identity(Value, frozen=True):
         if self.not_after_s <= self.not_before_s:
             raise ValueError("a mesh identity must expire after it becomes valid")
 
-    def has_keys_of(self, other: Identity) -> bool:
+    def has_keys_of(self, other: MeshIdentity) -> bool:
         return (self.signing_key, self.exchange_key) == (other.signing_key, other.exchange_key)
 
-    def renews(self, former: Identity) -> bool:
+    def renews(self, former: MeshIdentity) -> bool:
         """True if this one was issued later to the same gateway with the same keys."""
         return (
             (self.mesh, self.name) == (former.mesh, former.name)
@@ -88,11 +88,11 @@ class IdentityRequest(Value, frozen=True):
     signature: Signature
 
 
-_IDENTITY_DECODER: Decoder[Identity] = Decoder(Identity)
+_IDENTITY_DECODER: Decoder[MeshIdentity] = Decoder(MeshIdentity)
 _REQUEST_DECODER: Decoder[IdentityRequest] = Decoder(IdentityRequest)
 
 
-def decode_identity(data: bytes) -> Identity:
+def decode_identity(data: bytes) -> MeshIdentity:
     """Decode a mesh identity, and verify its signature against the authority that it names.
 
     Raises:
@@ -114,7 +114,7 @@ def decode_identity(data: bytes) -> Identity:
     return identity
 
 
-def sign_identity(unsigned: Identity, authority: SigningKey) -> Identity:
+def sign_identity(unsigned: MeshIdentity, authority: SigningKey) -> MeshIdentity:
     """Return a copy of the identity with `authority` and `signature` filled in.
 
     Raises:
@@ -158,5 +158,9 @@ def is_printable(text: str) -> bool:
     return text.isprintable() and text == text.strip()
 
 
-def _statement(identity: Identity) -> bytes:
+def _statement(identity: MeshIdentity) -> bytes:
     return encode(msgspec.structs.replace(identity, signature=bytes(SIGNATURE_BYTES)))
+
+
+Identity = MeshIdentity
+"""The name in earlier releases."""

@@ -29,7 +29,7 @@ from gossipsa.wire.handshake import (
     WIRE_VERSION,
     ephemeral_of_hello,
 )
-from gossipsa.wire.identity import IDENTITY_BYTES_MAX, Identity, Signature
+from gossipsa.wire.identity import IDENTITY_BYTES_MAX, MeshIdentity, Signature
 from gossipsa.wire.old_handshake import HELLO_BYTES
 from gossipsa.wire.signing import Domain, is_signed
 from gossipsa.wire.trust import VERSION_MAX
@@ -97,7 +97,7 @@ def endpoint_statement(identity: bytes, endpoint: Endpoint) -> bytes:
     return encode((identity, endpoint))
 
 
-def is_endpoint_genuine(identity: Identity, introduction: Introduction) -> bool:
+def is_endpoint_genuine(identity: MeshIdentity, introduction: Introduction) -> bool:
     """Return True if the gateway signed this endpoint. The signature does not prove that it is current."""
     statement = endpoint_statement(introduction.identity, introduction.endpoint)
     return is_signed(identity.signing_key, Domain.ENDPOINT, statement, introduction.signature)

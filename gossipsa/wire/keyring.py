@@ -10,7 +10,7 @@ from gossipsa.wire.calendar import Calendar
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys
 from gossipsa.wire.handshake import key_hint
-from gossipsa.wire.identity import Identity, IdentityError, decode_identity
+from gossipsa.wire.identity import IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.introduction import endpoint_statement
 from gossipsa.wire.key_pair import KeyPair
 from gossipsa.wire.signing import Domain, is_signed
@@ -28,7 +28,7 @@ class UnknownGatewayError(CallerError):
 class Peer(msgspec.Struct, frozen=True):
     """Another gateway of the mesh."""
 
-    identity: Identity
+    identity: MeshIdentity
     encoded: bytes
     """The identity in its wire encoding."""
 
@@ -40,7 +40,7 @@ class Peer(msgspec.Struct, frozen=True):
 class Met(msgspec.Struct, frozen=True):
     """A validly signed identity of this mesh that was presented to us, not necessarily by its owner."""
 
-    identity: Identity
+    identity: MeshIdentity
     is_admitted: bool
     """False if the identity was refused. `Keyring.take_refused` has the reason."""
 
@@ -72,7 +72,7 @@ class Keyring:
         CallerError: the identity is for other keys, or is not valid under the trust list.
     """
 
-    def __init__(self, *, keys: GatewayKeys, identity: Identity, trust: TrustList, unix_s: int) -> None:
+    def __init__(self, *, keys: GatewayKeys, identity: MeshIdentity, trust: TrustList, unix_s: int) -> None:
         if (identity.signing_key, identity.exchange_key) != (keys.signing.public, keys.exchange.public):
             raise CallerError(
                 f"the mesh identity of {identity.name} was issued for another private key; install the "
@@ -133,7 +133,7 @@ class Keyring:
         """The peer whose handshakes carry this hint."""
         return self._by_hint.get(hint)
 
-    def identity_of(self, name: GatewayName) -> Identity | None:
+    def identity_of(self, name: GatewayName) -> MeshIdentity | None:
         """Return the mesh identity of this gateway or of a peer, or None if the name is unknown."""
         if name == self.name:
             return self.own
@@ -209,7 +209,7 @@ class Keyring:
         self._trust = newer
         return True
 
-    def renew(self, identity: Identity) -> bool:
+    def renew(self, identity: MeshIdentity) -> bool:
         """Switch to a later, valid identity for our keys. Return whether it was adopted.
 
         Args:
@@ -245,7 +245,7 @@ class Keyring:
         refused, self._refused = tuple(self._refused), []
         return refused
 
-    def _judge(self, shown: Identity, encoded: bytes, known: Peer | None) -> bool:
+    def _judge(self, shown: MeshIdentity, encoded: bytes, known: Peer | None) -> bool:
         refusal = self._trust.refusal(shown, now_s=self.calendar.now_s)
         if refusal is Refusal.EXPIRED and known is not None and known.identity.renews(shown):
             # The gateway was offline when its identity was renewed, and has not received the new one yet.

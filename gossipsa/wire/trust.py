@@ -17,8 +17,8 @@ from gossipsa.errors import PeerError
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.identity import (
-    Identity,
     Label,
+    MeshIdentity,
     Serial,
     Signature,
     SigningPublic,
@@ -118,7 +118,7 @@ class TrustList(Value, frozen=True):
             if len(set(entries)) != len(entries):
                 raise ValueError("the trust list has a duplicate entry")
 
-    def refusal(self, identity: Identity, *, now_s: int) -> Refusal | None:
+    def refusal(self, identity: MeshIdentity, *, now_s: int) -> Refusal | None:
         """Return why a correctly signed identity is not valid, or None if it is valid."""
         if identity.mesh != self.mesh:
             return Refusal.OTHER_MESH
@@ -132,7 +132,7 @@ class TrustList(Value, frozen=True):
             return Refusal.EXPIRED
         return None
 
-    def is_revoked(self, identity: Identity) -> bool:
+    def is_revoked(self, identity: MeshIdentity) -> bool:
         """Return True if the identity is revoked, by serial or by name."""
         return self.takes_back(identity.name, identity.serial, identity.not_before_s)
 

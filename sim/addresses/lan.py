@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from typing import cast
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
-from gossipsa.core.addresses.states import State
+from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.model.address_messages import AddressMessage
 from gossipsa.core.model.effects import (
     AddressEffect,
@@ -284,7 +284,7 @@ class Lan:
             host.name
             for host in self.hosts.values()
             if host.core is not None
-            and any(known.address == address and known.state is State.HELD for known in host.core)
+            and any(known.address == address and known.state is AddressState.HELD for known in host.core)
         ]
 
     def note_taken(self, taker: Host, address: IpAddress) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NoReturn
 
-from gossipsa.backends.ike_daemon import ActivateClient, Answer, ExpectRequest, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
@@ -56,7 +56,7 @@ class SimulatedIkeAdapter:
             await self._steps.wait_for_import()
         return answers
 
-    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]:
+    async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
         await self._begin("activate")
         answers: list[Answer] = []
         for activation in clients:

@@ -6,7 +6,7 @@ from typing import Any
 
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
-from gossipsa.core.addresses.states import Event, State
+from gossipsa.core.addresses.states import AddressEvent, AddressState
 from sim.mutations import drivers
 from sim.mutations.mutation import Mutation, patched, planted
 
@@ -22,8 +22,8 @@ _LINGERS = "g3 c3; 0 service lan; 400 linger g1 +4000; 500 cutoff g1 all +6000"
 _FIRE = ServiceAddresses._fire
 
 
-def _never_yield(addresses: ServiceAddresses, known: Any, event: Event, now_ns: int) -> None:
-    if known.state is not State.HELD or event is not Event.CLAIMED:
+def _never_yield(addresses: ServiceAddresses, known: Any, event: AddressEvent, now_ns: int) -> None:
+    if known.state is not AddressState.HELD or event is not AddressEvent.CLAIMED:
         _FIRE(addresses, known, event, now_ns)
 
 

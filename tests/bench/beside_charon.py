@@ -22,7 +22,7 @@ import trio
 from rich.table import Table
 
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.ike_daemon import ActivateClient, IkeDaemonStarted, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemonStarted, ImportClient
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model.effects import RemoveClient
@@ -157,7 +157,7 @@ async def _take_over(charon: Charon, clients: Sequence[ImportClient]) -> None:
     async for activated in in_turns(clients, TOLD_AT_ONCE_MAX):
         async for imported in in_turns(activated, batch_size.MOST):
             _demand_done(await charon.import_clients(imported))
-        activations = [ActivateClient(client=each.client, message_id_initiator=1) for each in activated]
+        activations = [ActivateIkeSa(client=each.client, message_id_initiator=1) for each in activated]
         _demand_done(await charon.activate_clients(activations))
 
 

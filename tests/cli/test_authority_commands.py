@@ -13,7 +13,7 @@ from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, main
 from gossipsa.key_files import read_identities, read_identity, read_trust_list, trust_list_text
 from gossipsa.wire.authority import first_trust_list
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity, decode_identity, make_request
+from gossipsa.wire.identity import MeshIdentity, decode_identity, make_request
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
 from gossipsa.wire.trust import Refusal, TrustList
@@ -37,12 +37,12 @@ class Operator:
         self.printed, self.error = said.out.strip(), said.err
         return status
 
-    def issue(self, name: str, *arguments: str, key: Path | None = None) -> Identity:
+    def issue(self, name: str, *arguments: str, key: Path | None = None) -> MeshIdentity:
         request = to_text(TextKind.REQUEST, encode(make_request(keys_of(name))))
         assert self.type("issue", "--name", name, "--request", request, *arguments, key=key) == 0
         return decode_identity(from_text(TextKind.IDENTITY, self.printed))
 
-    def refusal(self, identity: Identity) -> Refusal | None:
+    def refusal(self, identity: MeshIdentity) -> Refusal | None:
         return self.trust.refusal(identity, now_s=identity.not_before_s + 60)
 
     @property

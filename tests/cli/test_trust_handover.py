@@ -7,7 +7,7 @@ import pytest
 
 from gossipsa.cli.trust_handover import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
 from gossipsa.wire.authority import add_successor, retire, revoke
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.trust import TrustList
 from tests.authorities import AUTHORITY, NOW_S, SUCCESSOR, TRUST, identity_of
 
@@ -15,7 +15,7 @@ BOTH = add_successor(TRUST, AUTHORITY, SUCCESSOR.public)
 RETIRING = retire(BOTH, SUCCESSOR, AUTHORITY.public)
 
 
-def _known(identity: Identity) -> dict[str, object]:
+def _known(identity: MeshIdentity) -> dict[str, object]:
     return {
         "authority": identity.authority.hex(),
         "serial": identity.serial.hex(),
@@ -23,11 +23,11 @@ def _known(identity: Identity) -> dict[str, object]:
     }
 
 
-def _member(identity: Identity, state: str = "alive") -> KnownMember:
+def _member(identity: MeshIdentity, state: str = "alive") -> KnownMember:
     return KnownMember(name=identity.name, state=state, **_known(identity))
 
 
-def _status(*members: KnownMember, own: Identity, version: int) -> KnownMesh:
+def _status(*members: KnownMember, own: MeshIdentity, version: int) -> KnownMesh:
     return KnownMesh(
         name=own.name, identity=OwnIdentity(trust_version=version, **_known(own)), members=members
     )

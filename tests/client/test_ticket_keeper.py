@@ -12,7 +12,7 @@ from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock
 from gossipsa.core.model.ticket_datagrams import (
     BringTicket,
-    Fetch,
+    FetchTicket,
     Issued,
     Outcome,
     Outdated,
@@ -100,9 +100,9 @@ class Laptop:
 def laptop() -> Laptop:
     """With a ticket."""
     laptop = Laptop()
-    ((sent, fetch),) = laptop.sent(Fetch)
+    ((sent, fetch),) = laptop.sent(FetchTicket)
     assert sent.destination == FIRST
-    assert isinstance(fetch, Fetch)
+    assert isinstance(fetch, FetchTicket)
     assert laptop.hear_issued(ISSUED)
     assert laptop.status is TicketStatus.KEPT
     return laptop
@@ -118,9 +118,9 @@ def test_gateways_of_the_ticket_are_told_whose_client_knocks(laptop: Laptop) -> 
 
 
 def test_ticket_is_fetched_again_each_minute_and_kept_if_it_is_the_same(laptop: Laptop) -> None:
-    assert laptop.sent(Fetch, after_s=59) == []
-    ((_, fetch),) = laptop.sent(Fetch, after_s=1)
-    assert isinstance(fetch, Fetch)
+    assert laptop.sent(FetchTicket, after_s=59) == []
+    ((_, fetch),) = laptop.sent(FetchTicket, after_s=1)
+    assert isinstance(fetch, FetchTicket)
     assert fetch.edition == ISSUED.edition
     assert laptop.hear_issued(msgspec.structs.replace(ISSUED, ticket=b""))
     assert laptop.status is TicketStatus.KEPT
@@ -130,11 +130,11 @@ def test_ticket_is_fetched_when_its_gateway_says_so_and_once_a_second_at_most(la
     hint = seal(WORK.knock, Outdated(), key=KEY, nonce=bytes(24))
     laptop.now_ns += 10 * _S
     assert laptop.keeper.hear(FIRST, hint, now_ns=laptop.now_ns)
-    assert len(laptop.sent(Fetch)) == 1
+    assert len(laptop.sent(FetchTicket)) == 1
     laptop.hear_issued(ISSUED)
     laptop.keeper.hear(FIRST, hint, now_ns=laptop.now_ns)
-    assert laptop.sent(Fetch, after_s=0.9) == []
-    assert len(laptop.sent(Fetch, after_s=0.1)) == 1
+    assert laptop.sent(FetchTicket, after_s=0.9) == []
+    assert len(laptop.sent(FetchTicket, after_s=0.1)) == 1
 
 
 @pytest.mark.parametrize("fault", ["stranger", "other key"])
@@ -142,12 +142,12 @@ def test_nobody_else_has_a_ticket_fetched(laptop: Laptop, fault: str) -> None:
     key = channel_key(b"x", b"") if fault == "other key" else KEY
     hint = seal(WORK.knock, Outdated(), key=key, nonce=bytes(24))
     assert not laptop.keeper.hear(SECOND if fault == "stranger" else FIRST, hint, now_ns=0)
-    assert laptop.sent(Fetch, after_s=59) == []
+    assert laptop.sent(FetchTicket, after_s=59) == []
 
 
 def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -> None:
-    ((_, fetch),) = laptop.sent(Fetch, after_s=60)
-    assert isinstance(fetch, Fetch)
+    ((_, fetch),) = laptop.sent(FetchTicket, after_s=60)
+    assert isinstance(fetch, FetchTicket)
     assert laptop.hear_asked(THIRD)
     ((sent, resume),) = laptop.sent(Resume)
     assert sent.destination == THIRD
@@ -156,7 +156,7 @@ def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -
     assert is_signed_resume(resume, gateway=MARKS[THIRD], key=fetch.key)
     assert not is_signed_resume(resume, gateway=MARKS[SECOND], key=fetch.key)
     assert laptop.hear_outcome(THIRD, Result.CALLING)
-    assert len(laptop.sent(Fetch, after_s=1)) == 1
+    assert len(laptop.sent(FetchTicket, after_s=1)) == 1
     assert laptop.status is TicketStatus.BROUGHT
 
 
@@ -164,10 +164,10 @@ def test_gateway_that_was_suspected_and_answers_is_no_news(laptop: Laptop) -> No
     laptop.hear_asked(THIRD)
     laptop.sent(Resume)
     laptop.hear_outcome(THIRD, Result.CALLING)
-    assert len(laptop.sent(Fetch)) == 1
+    assert len(laptop.sent(FetchTicket)) == 1
     assert laptop.status is TicketStatus.KEPT
     laptop.hear_issued(msgspec.structs.replace(ISSUED, ticket=b""))
-    assert laptop.sent(Fetch, after_s=59) == []
+    assert laptop.sent(FetchTicket, after_s=59) == []
     assert laptop.status is TicketStatus.KEPT
 
 
@@ -185,7 +185,7 @@ def test_nobody_else_gets_a_ticket(laptop: Laptop, fault: str) -> None:
 
 def test_own_gateway_sends_nobody_to_addresses_that_are_no_gateways() -> None:
     laptop = Laptop()
-    laptop.sent(Fetch)
+    laptop.sent(FetchTicket)
     places = tuple(
         Place(address=ip_address(text), mark=MARKS[SECOND])
         for text in ("127.0.0.1", "224.0.0.1", "192.0.2.2")
@@ -262,9 +262,9 @@ def test_outcome_that_was_not_waited_for_is_nothing(laptop: Laptop) -> None:
 
 def test_gateway_that_does_not_answer_is_said_to_be_gone(laptop: Laptop) -> None:
     laptop.sent(StandBy)
-    assert len(laptop.sent(Fetch, after_s=60)) == 1
+    assert len(laptop.sent(FetchTicket, after_s=60)) == 1
     for _ in range(2):
-        assert len(laptop.sent(Fetch, after_s=1)) == 1
+        assert len(laptop.sent(FetchTicket, after_s=1)) == 1
     said = laptop.sent(StandBy, after_s=1)
     assert [message for _, message in said] == [StandBy(owner=MARKS[FIRST], insists=True)] * 2
 
@@ -276,7 +276,7 @@ def test_from_another_network_everybody_is_told_at_once(laptop: Laptop) -> None:
     due = list(laptop.keeper.take_due(laptop.now_ns))
     assert {each.source for each in due} == {elsewhere}
     kinds = [datagram.kind for each in due if (datagram := peek_datagram(each.data))]
-    assert sorted(kind.__name__ for kind in kinds) == ["Fetch", "StandBy", "StandBy"]
+    assert sorted(kind.__name__ for kind in kinds) == ["FetchTicket", "StandBy", "StandBy"]
 
 
 def test_nothing_that_could_not_be_sent_counts_as_unanswered(laptop: Laptop) -> None:
@@ -309,7 +309,7 @@ def test_ticket_ends_with_its_lifetime(laptop: Laptop) -> None:
 def test_tickets_of_others_are_not_taken(fault: str) -> None:
     laptop = Laptop()
     if fault != "unasked":
-        laptop.sent(Fetch)
+        laptop.sent(FetchTicket)
     source = SECOND if fault == "stranger" else FIRST
     key = channel_key(b"x", b"") if fault == "other key" else KEY
     assert not laptop.hear_issued(ISSUED, source=source, key=key)
@@ -320,9 +320,9 @@ def test_without_a_ticket_it_is_asked_for_less_and_less_often() -> None:
     laptop = Laptop()
     none = Issued(owner=MARKS[FIRST], edition=b"", lifetime_s=0, places=(), reason="no keys yet")
     for wait_s in (2, 4, 8, 16, 32, 60, 60):
-        assert len(laptop.sent(Fetch)) == 1
+        assert len(laptop.sent(FetchTicket)) == 1
         assert laptop.hear_issued(none)
-        assert laptop.sent(Fetch, after_s=wait_s - 1) == []
+        assert laptop.sent(FetchTicket, after_s=wait_s - 1) == []
         laptop.now_ns += _S
     ((_, _, _, ticket),) = laptop.keeper.outlook()
     assert ticket.reason == "no keys yet"

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import trio
 
-from gossipsa.backends.ike_daemon import ActivateClient as IkeActivation
+from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import Answer as IkeAnswer
 from gossipsa.backends.ike_daemon import ExpectRequest, ImportClient
 from gossipsa.backends.install.backends import Backends
@@ -27,7 +27,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetNumbers,
     SetPacketLimit,
@@ -107,7 +107,7 @@ class RecordingKernel:
         self.calls: list[str] = []
         self.destinations: list[IpAddress] = []
         self.escaped: dict[IpAddress, list[int]] = {}
-        self._limits = trio.open_memory_channel[PacketLimitReached](100)
+        self._limits = trio.open_memory_channel[SaExpireEvent](100)
         self.incoming_ike, self._ike_messages = trio.open_memory_channel[IkeDatagram](100)
         self.sent_ike: list[tuple[Endpoint, Endpoint, bytes]] = []
         self.ike_refusals: list[KernelError] = []
@@ -203,7 +203,7 @@ class RecordingKernel:
         await trio.lowlevel.checkpoint()
         return self.sad.route_generations()
 
-    def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
+    def limit_events(self) -> trio.MemoryReceiveChannel[SaExpireEvent]:
         return self._limits[1]
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:

@@ -9,7 +9,7 @@ from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     KernelSa,
-    PacketLimitReached,
+    SaExpireEvent,
     SetNumbers,
     SetPacketLimit,
 )
@@ -103,7 +103,7 @@ async def test_creators_key_is_fenced_when_its_numbers_come_near_those_of_others
 
     bench.sad.set_numbers([SetNumbers(id=sa_id, sent=2**29)])
     bench.kernel.send_traffic()
-    assert bench.sad.take_limit_events() == (PacketLimitReached(sa_id, hard=False),)
+    assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
 async def test_key_that_is_beyond_its_numbers_has_until_its_rekey() -> None:
@@ -116,7 +116,7 @@ async def test_key_that_is_beyond_its_numbers_has_until_its_rekey() -> None:
 
     assert bench.outbound(state).sent > 2**30 + 5
     assert bench.outbound(state).packet_limit < 2**31
-    assert bench.sad.take_limit_events() == (PacketLimitReached(sa_id, hard=False),)
+    assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
 async def test_lower_limits_of_the_ike_daemon_stay() -> None:
@@ -130,7 +130,7 @@ async def test_lower_limits_of_the_ike_daemon_stay() -> None:
     assert bench.outbound(state).packet_limit == CREATOR_LAST
     bench.sad.set_numbers([SetNumbers(id=sa_id, sent=NEAR + 100)])
     bench.kernel.send_traffic()
-    assert bench.sad.take_limit_events() == (PacketLimitReached(sa_id, hard=False),)
+    assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
 async def test_fence_that_the_kernel_refuses_is_reported_once_and_tried_again() -> None:

@@ -36,7 +36,7 @@ from gossipsa.core.swim.messages import (
 from gossipsa.core.swim.settings import LAN
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.sessions import Channel, SealError, Sessions
 from tests.authorities import NOW_S, TRUST, identity_of, keys_of
@@ -63,7 +63,7 @@ def keyring_of(name: GatewayName, everybody: tuple[GatewayName, ...]) -> Keyring
 
 
 @cache
-def _identity_of(name: GatewayName) -> Identity:
+def _identity_of(name: GatewayName) -> MeshIdentity:
     return identity_of(name, zone=name)
 
 

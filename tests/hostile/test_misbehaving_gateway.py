@@ -378,7 +378,7 @@ def test_words_about_unknown_clients_change_nothing(rig: Rig, evil: Other) -> No
         takeover.ClaimAnswer(
             client=version.client,
             claimed=version.epoch,
-            verdict=takeover.Verdict.GRANTED,
+            verdict=takeover.ClaimVerdict.GRANTED,
             known=version.epoch,
         )
         for version in versions

@@ -18,7 +18,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.admin import REQUEST_BYTES_MAX, Request
 from gossipsa.daemon.admin_operations import OPERATIONS, Operation
 from gossipsa.daemon.event_log import EventLine
-from gossipsa.daemon.gateway_answers import Events, Found, Takeovers
+from gossipsa.daemon.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import Health
 from gossipsa.daemon.mesh_questions import MeshAnswer
@@ -86,7 +86,7 @@ ADMIN_OBJECTS: dict[type, str] = {
     examination.ConnectionDigest: "Connection settings",
     status.Unserved: "Unserved clients",
     status.UnservedClient: "Unserved client",
-    Takeovers: "Takeover list",
+    TakeoversAnswer: "Takeover list",
     status.TakeoverAccount: "Takeover",
     status.TakeoverMoment: "Takeover event",
     status.ClientCourse: "Client timeline",

@@ -28,7 +28,7 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NLM_F_CREATE,
     NLM_F_REPLACE,
     NLM_F_REQUEST,
-    Refusal,
+    NetlinkRefusal,
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
@@ -97,7 +97,7 @@ class HostAddresses:
     async def interface_towards(self, address: IpAddress) -> int:
         """The interface in whose network an address lies. Raises KernelError if there is none."""
         (found,) = await self._requests.ask([encode_lookup(address)], decode_next_hop)
-        if isinstance(found, Refusal) or found.gateway is not None:
+        if isinstance(found, NetlinkRefusal) or found.gateway is not None:
             raise KernelError(
                 f"{address} is not in the network of any interface; set `[addresses] interface`",
                 errno=errno.ENETUNREACH,
@@ -179,7 +179,7 @@ class HostAddresses:
 
     async def _execute(
         self, message_type: int, address: IpAddress, interface: int, *, metric: int = 0
-    ) -> Refusal | None:
+    ) -> NetlinkRefusal | None:
         message = ifaddrmsg()
         message["header"]["type"] = message_type
         message["header"]["flags"] = NLM_F_REQUEST | NLM_F_CREATE | NLM_F_REPLACE

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Protocol
 
-from gossipsa.backends.ike_daemon import ActivateClient as IkeActivation
+from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.backends import Backends, Reasons, only, without
 from gossipsa.backends.install.client_parts import blocks_of, counters_in, sa_ids, sa_pairs

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 import msgspec
 import trio
 
-from gossipsa.backends.ike_daemon import ActivateClient, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
 from gossipsa.backends.install.backends import IKE_TIMEOUT_S, Backends, Reasons, without
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_parts import (
@@ -185,7 +185,7 @@ class ClientKeeper:
         reasons |= await backends.ask_ike(
             ike.activate_clients,
             {
-                client: ActivateClient(client=client, message_id_initiator=state.ike_sa.message_id_initiator)
+                client: ActivateIkeSa(client=client, message_id_initiator=state.ike_sa.message_id_initiator)
                 for client, state in restored.items()
             },
         )

@@ -155,7 +155,7 @@ class ClientRoute(msgspec.Struct, frozen=True):
         return self.destination
 
 
-class PacketLimitReached(msgspec.Struct, frozen=True):
+class SaExpireEvent(msgspec.Struct, frozen=True):
     """The kernel's EXPIRE event for a packet limit."""
 
     id: SaId
@@ -235,7 +235,7 @@ class Kernel(Protocol):
     async def route_generations(self) -> Mapping[Destination, int]:
         """Return the generation of each client route; 0 if it is unknown. Raises KernelError."""
 
-    def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]: ...
+    def limit_events(self) -> trio.MemoryReceiveChannel[SaExpireEvent]: ...
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         """Send an IKE message from one of the IKE daemon's ports. Raises KernelError.

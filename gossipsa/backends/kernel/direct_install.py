@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import trio
 
 from gossipsa.backends.ike_daemon import (
-    ActivateClient,
+    ActivateIkeSa,
     Answer,
     ClientChanged,
     ClientDeleted,
@@ -93,7 +93,7 @@ class DirectInstall:
             answers += await self._install(clients[start : start + _AT_ONCE])
         return tuple(answers)
 
-    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]:
+    async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
         await trio.lowlevel.checkpoint()
         answers: list[Answer] = []
         for activation in clients:

@@ -28,12 +28,12 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.traffic_selector import Network
@@ -95,9 +95,7 @@ class MemoryKernel:
         self.counters = MemoryKernelCounters(inbound_drops=dict.fromkeys(InboundDrop, 0))
         self.local = Endpoint(settings.listen.address, udp.getsockname()[1])
         self._udp = udp
-        self._send_limit, self._limits = trio.open_memory_channel[PacketLimitReached](
-            settings.limit_events_max
-        )
+        self._send_limit, self._limits = trio.open_memory_channel[SaExpireEvent](settings.limit_events_max)
         self._send_ike, self._ike_messages = trio.open_memory_channel[IkeDatagram](settings.ike_messages_max)
 
     async def sas(self) -> tuple[KernelSa, ...]:
@@ -180,7 +178,7 @@ class MemoryKernel:
         await trio.lowlevel.checkpoint()
         return self.sad.route_generations()
 
-    def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
+    def limit_events(self) -> trio.MemoryReceiveChannel[SaExpireEvent]:
         return self._limits
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
@@ -234,7 +232,7 @@ class MemoryKernel:
 
     def _echo(self, packet: bytes, source: Endpoint) -> None:
         opened = self.sad.open_inbound(packet, destination=self.local.address, source=source)
-        if not isinstance(opened, Opened):
+        if not isinstance(opened, OpenedPacket):
             self.counters.inbound_drops[opened] += 1
             return
         reverse = self.sad.reverse_of(opened.id)

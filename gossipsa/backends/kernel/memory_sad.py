@@ -31,7 +31,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetNumbers,
     SetPacketLimit,
@@ -89,7 +89,7 @@ class Sealed(msgspec.Struct, frozen=True, gc=False):
     packet: bytes
 
 
-class Opened(msgspec.Struct, frozen=True, gc=False):
+class OpenedPacket(msgspec.Struct, frozen=True, gc=False):
     """An inbound packet, authenticated and decrypted."""
 
     id: SaId
@@ -144,7 +144,7 @@ class MemorySad:
         self._policies: dict[Prefix, list[SaId]] = {}
         self._blocked: NetworkIndex[OutboundBlock] = NetworkIndex()
         self._routes: dict[Destination, int] = {}
-        self._limit_events: deque[PacketLimitReached] = deque(maxlen=_LIMIT_EVENTS_MAX)
+        self._limit_events: deque[SaExpireEvent] = deque(maxlen=_LIMIT_EVENTS_MAX)
         self._refusals: dict[Operation, deque[int]] = {operation: deque() for operation in Operation}
 
     # The operations of `Kernel`.
@@ -192,7 +192,7 @@ class MemorySad:
     def route_generations(self) -> dict[Destination, int]:
         return dict(self._routes)
 
-    def take_limit_events(self) -> tuple[PacketLimitReached, ...]:
+    def take_limit_events(self) -> tuple[SaExpireEvent, ...]:
         """Return the events since the last call, oldest first. Only the newest 65,536 are kept."""
         if not self._limit_events:
             return ()
@@ -232,7 +232,7 @@ class MemorySad:
 
     def open_inbound(
         self, packet: bytes, *, destination: IpAddress, source: Endpoint | None = None
-    ) -> Opened | InboundDrop:
+    ) -> OpenedPacket | InboundDrop:
         """Authenticate and decrypt an inbound packet.
 
         Args:
@@ -269,7 +269,7 @@ class MemorySad:
             reverse = self._sas.get(sa.new.reverse)
             if reverse is not None:
                 reverse.endpoint = source
-        return Opened(sa.new.id, sequence, next_header, payload)
+        return OpenedPacket(sa.new.id, sequence, next_header, payload)
 
     def reverse_of(self, sa_id: SaId) -> SaId | None:
         """Return the opposite SA of the same CHILD_SA, if it exists."""
@@ -395,11 +395,11 @@ class MemorySad:
         sa.is_used = True
         if sa.packets >= sa.hard:
             self._delete(sa.new.id)
-            self._limit_events.append(PacketLimitReached(sa.new.id, hard=True))
+            self._limit_events.append(SaExpireEvent(sa.new.id, hard=True))
             return False
         if not sa.is_dying and sa.packets >= sa.soft:
             sa.is_dying = True
-            self._limit_events.append(PacketLimitReached(sa.new.id, hard=False))
+            self._limit_events.append(SaExpireEvent(sa.new.id, hard=False))
         return True
 
     def _sa_towards(self, host: Prefix) -> _Sa | None:

@@ -26,7 +26,7 @@ import trio
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.ha_attributes import WireFormat
 from gossipsa.backends.strongswan.ha_codec import HaMessage, encode_in_each
-from gossipsa.backends.strongswan.ha_sender import Delivery, HaSender
+from gossipsa.backends.strongswan.ha_sender import HaDelivery, HaSender
 from gossipsa.backends.strongswan.import_plan import (
     message_id_message,
     remote_address_message,
@@ -182,7 +182,7 @@ class Activator:
         # charon ignores the segment's clients between the two messages, so this must not be cancelled.
         with trio.CancelScope(shield=True):
             delivery = await self._sender.send_until_read(encode_in_each((take, drop), wire_formats))
-            if delivery is Delivery.UNKNOWN:
+            if delivery is HaDelivery.UNKNOWN:
                 await self._sender.send(encode_in_each((drop,), wire_formats) * _BLIND_REPEATS)
 
     async def _send(self, messages: Sequence[HaMessage], wire_formats: Sequence[WireFormat]) -> None:

@@ -16,12 +16,12 @@ from functools import partial
 import trio
 
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.ike_daemon import ActivateClient, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
 from gossipsa.backends.strongswan.activation import Activation, Activator
 from gossipsa.backends.strongswan.address_pools import AddressPools
 from gossipsa.backends.strongswan.client_table import ClientTable, TableLimits
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, Session
+from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
 from gossipsa.backends.strongswan.ha_socket import HaSocket
@@ -207,7 +207,7 @@ class Charon:
         self._report("import", answers)
         return tuple(answers)
 
-    async def activate_clients(self, clients: Sequence[ActivateClient]) -> tuple[Answer, ...]:
+    async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
         """Let charon answer for imported clients, all with one flip of a segment.
 
         Those for whom it answers already only get the message ID.
@@ -362,7 +362,12 @@ class Charon:
         return state
 
     async def _rekey(
-        self, state: ClientState, argument: str, number_in: Callable[[Session], str | None], *, what: str
+        self,
+        state: ClientState,
+        argument: str,
+        number_in: Callable[[CharonSession], str | None],
+        *,
+        what: str,
     ) -> None:
         session = self._follower.session
         number = number_in(session)
@@ -377,7 +382,7 @@ class Charon:
             raise CharonRefusedError(f"charon has no {what}")
         await session.commands.request("rekey", {argument: number})
 
-    def _means(self, session: Session, connections: Connections) -> CharonMeans:
+    def _means(self, session: CharonSession, connections: Connections) -> CharonMeans:
         return CharonMeans(
             connections=connections,
             algorithms=session.algorithms,
@@ -397,7 +402,7 @@ class Charon:
         except IkeDaemonError as error:
             return (error,) * len(states)
 
-    async def _loaded_connections(self, session: Session, wanted: set[str]) -> Connections:
+    async def _loaded_connections(self, session: CharonSession, wanted: set[str]) -> Connections:
         """List charon's connections; one that has just started gets time to load those that are wanted."""
         connections = self._follower.recent_configuration(session)
         if not wanted <= connections.keys():
@@ -447,13 +452,13 @@ class Charon:
         spis = self._table.ike_sa_of(client)
         return spis is not None and (spis in listed or spis not in before)
 
-    async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: Session) -> None:
+    async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: CharonSession) -> None:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]
         await self._delete([_delete_of(sa) for sa in unknown if sa.state == PASSIVE], session)
         if any(sa.state == ESTABLISHED for sa in unknown):
             self._follower.want_resync()
 
-    async def _delete(self, messages: Iterable[HaMessage], session: Session) -> None:
+    async def _delete(self, messages: Iterable[HaMessage], session: CharonSession) -> None:
         datagrams = encode_in_each(messages, session.wire_formats)
         # Deletes may come twice.
         await self._follower.sender.send_until_read(datagrams)
@@ -473,7 +478,7 @@ def _follow(each: ImportClient, take: Callable[[ClientId, ClientState], None]) -
     return None
 
 
-async def _ask_for_numbers(session: Session, connection: str) -> None:
+async def _ask_for_numbers(session: CharonSession, connection: str) -> None:
     """Of all SAs of a connection at once: many clients are rekeyed after a takeover, and a list is dear."""
     listed = await session.listing.ike_sas(connection=connection)
     session.ike_sas = {sa.spis: sa.unique_id for sa in listed.values()}

@@ -23,7 +23,7 @@ import trio
 
 from gossipsa.backends.strongswan.charon_configuration import Source, read_charon_configuration
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.follower import CharonFollower, Session
+from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan.ha_codec import HaMessage, HaValue, IkeId, encode_in_each
 from gossipsa.backends.strongswan.pool_listing import list_pools
@@ -65,7 +65,7 @@ class _Files(NamedTuple):
 class _Marks:
     """What one session has told charon."""
 
-    session: Session
+    session: CharonSession
     files: _Files
     marked: set[IpAddress] = field(default_factory=set)
     all_marked_s: float = -math.inf
@@ -177,7 +177,9 @@ class AddressPools:
                 )
             await self._open(marks)
 
-    async def _mark(self, session: Session, connections: Iterable[str], addresses: list[IpAddress]) -> None:
+    async def _mark(
+        self, session: CharonSession, connections: Iterable[str], addresses: list[IpAddress]
+    ) -> None:
         for connection in connections:
             await self._follower.sender.send_until_read(
                 encode_in_each(marking_messages(connection, addresses), session.wire_formats)
@@ -243,7 +245,7 @@ class AddressPools:
         marks.open_segments |= closed
 
 
-def _destroys_half_open(session: Session) -> bool:
+def _destroys_half_open(session: CharonSession) -> bool:
     return session.wire_formats[-1].destroys_half_open
 
 

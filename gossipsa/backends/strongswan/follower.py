@@ -89,7 +89,7 @@ _LISTING_SHARE = 0.02
 
 
 @dataclass(slots=True, kw_only=True)
-class Session:
+class CharonSession:
     """The connection to one charon process, and what is known about that process.
 
     Attributes:
@@ -160,7 +160,7 @@ class CharonFollower:
         self.segment_count = settings.segment_count
         self.counters: Counter[str] = Counter()
         self._complaints: Counter[str] = Counter()
-        self._session: Session | None = None
+        self._session: CharonSession | None = None
         self._last_process: CharonProcess | str | None = None
         self._from_dead_charon: tuple[ClientId, ...] = ()
         self._owed: list[HaMessage] = []
@@ -189,7 +189,7 @@ class CharonFollower:
         return self._session is not None
 
     @property
-    def session(self) -> Session:
+    def session(self) -> CharonSession:
         """The session with the running charon. Raises CharonUnavailableError if there is none."""
         if self._session is None:
             raise CharonUnavailableError("gossipsa is not connected to charon")
@@ -208,7 +208,7 @@ class CharonFollower:
         """Apply an HA message to the table, as if charon had sent it."""
         self._emit(self.table.handle(message, now_ns=_now_ns()))
 
-    async def list_all(self, session: Session) -> dict[IkeSpis, ListedIkeSa]:
+    async def list_all(self, session: CharonSession) -> dict[IkeSpis, ListedIkeSa]:
         """List all IKE_SAs, and update their addresses in the table. Raises the errors of a VICI request.
 
         The caller holds `changing`. A long listing takes seconds, so the table may be newer than the result.
@@ -316,7 +316,7 @@ class CharonFollower:
                 await self._resync(session)
             await trio.sleep(_RESYNC_PAUSE_S if session is not None else _RECONNECT_S)
 
-    async def _resync(self, session: Session) -> None:
+    async def _resync(self, session: CharonSession) -> None:
         """Ask charon to send all its SAs again."""
         self.counters["resyncs"] += 1
         logger.warning("requesting a full resync from charon, which rekeys the CHILD_SAs of all its clients")
@@ -362,12 +362,12 @@ class CharonFollower:
                     session.end(error)
             await trio.sleep(_RECONNECT_S)
 
-    def recent_configuration(self, session: Session) -> Connections:
+    def recent_configuration(self, session: CharonSession) -> Connections:
         """Return charon's connections if the last listing is recent, otherwise an empty mapping."""
         is_recent = trio.current_time() - session.listed_s < _RECENT_S
         return session.connections or {} if is_recent else {}
 
-    async def look_at_configuration(self, session: Session) -> Connections:
+    async def look_at_configuration(self, session: CharonSession) -> Connections:
         """List charon's connections, and emit an event if they changed. Raises the errors of a VICI request.
 
         An empty list is ignored until a newly started charon has had time to load its connections.
@@ -381,7 +381,7 @@ class CharonFollower:
             self.outbox.put(CapabilitiesChanged())
         return connections
 
-    async def connecting(self, session: Session) -> tuple[IpAddress, ...]:
+    async def connecting(self, session: CharonSession) -> tuple[IpAddress, ...]:
         """Return the addresses of connecting clients, whose IKE_SAs a flip of their segment would destroy.
 
         charon announces an IKE_SA over HA once it has keys, with the client's second message. Until then the
@@ -471,7 +471,7 @@ class CharonFollower:
             self._owed.clear()
         self._from_dead_charon = ()
         self._last_process = life
-        self._session = Session(
+        self._session = CharonSession(
             events=events,
             commands=commands,
             listing=listing,

@@ -25,7 +25,7 @@ _BLIND_BURST_S = 0.05
 
 
 @unique
-class Delivery(Enum):
+class HaDelivery(Enum):
     READ = "charon read every datagram"
     LOST = "some did not fit into charon's receive buffer"
     UNKNOWN = "charon's socket cannot be seen"
@@ -47,7 +47,7 @@ class HaSender:
         self._timeout_s = timeout_ns / 1e9
         self.is_heard = True
 
-    async def send(self, datagrams: Sequence[bytes]) -> Delivery:
+    async def send(self, datagrams: Sequence[bytes]) -> HaDelivery:
         """Send datagrams in order, and wait until charon has read them.
 
         charon may still be processing the last one when this returns.
@@ -60,12 +60,12 @@ class HaSender:
             self.send_now(datagrams[start : start + BURST_DATAGRAMS])
             after = await self._drained()
         if not datagrams:
-            return Delivery.READ
+            return HaDelivery.READ
         if before is None or after is None or after.drops < before.drops:
-            return Delivery.UNKNOWN
-        return Delivery.READ if after.drops == before.drops else Delivery.LOST
+            return HaDelivery.UNKNOWN
+        return HaDelivery.READ if after.drops == before.drops else HaDelivery.LOST
 
-    async def send_until_read(self, datagrams: Sequence[bytes]) -> Delivery:
+    async def send_until_read(self, datagrams: Sequence[bytes]) -> HaDelivery:
         """Send idempotent datagrams, and repeat all of them if any is lost.
 
         Raises:
@@ -73,7 +73,7 @@ class HaSender:
         """
         for _ in range(_TRIES_MAX):
             delivery = await self.send(datagrams)
-            if delivery is not Delivery.LOST:
+            if delivery is not HaDelivery.LOST:
                 return delivery
             logger.warning("charon's HA receive buffer was full; resending messages (%d)", len(datagrams))
         raise CharonUnavailableError("charon's HA receive buffer is full")

@@ -18,7 +18,7 @@ import trio
 
 from gossipsa.backends.ike_daemon import Answer
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, Delivery, HaSender
+from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
 from gossipsa.backends.strongswan.import_datagrams import ImportDatagrams, import_datagrams
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, ListedIkeSa
@@ -81,8 +81,8 @@ class Importer:
         """Send a few clients; return whether charon is known to have read everything."""
         for attempt in range(_TRIES_MAX):
             delivery = await self._send_stages(chunk, listing)
-            if delivery is not Delivery.LOST:
-                return delivery is Delivery.READ
+            if delivery is not HaDelivery.LOST:
+                return delivery is HaDelivery.READ
             logger.warning(
                 "charon's HA receive buffer was full during an import (clients: %d, attempt: %d)",
                 len(chunk),
@@ -90,22 +90,22 @@ class Importer:
             )
         raise CharonUnavailableError("charon's HA receive buffer is full")
 
-    async def _send_stages(self, chunk: Sequence[_Prepared], listing: CharonListing) -> Delivery:
+    async def _send_stages(self, chunk: Sequence[_Prepared], listing: CharonListing) -> HaDelivery:
         datagrams = [data for client in chunk for data in client.datagrams.first]
         delivery = await self._sender.send(datagrams)
         going_on = list(chunk)
         for number in range(1, max(len(client.datagrams.stages) for client in chunk)):
-            if delivery is Delivery.LOST:
+            if delivery is HaDelivery.LOST:
                 return delivery
             going_on = [client for client in going_on if number < len(client.datagrams.stages)]
-            if delivery is Delivery.UNKNOWN:
+            if delivery is HaDelivery.UNKNOWN:
                 # charon crashes if the previous stage is missing. See `import_stages`.
                 listed = await listing.ike_sas()
                 going_on = [client for client in going_on if _has_stage(client, number - 1, listed)]
             next_delivery = await self._sender.send(
                 [data for client in going_on for data in client.datagrams.stages[number]]
             )
-            if next_delivery is not Delivery.READ:
+            if next_delivery is not HaDelivery.READ:
                 delivery = next_delivery
         return delivery
 

@@ -20,7 +20,7 @@ _ESCAPE = re.compile(r"\\(\r?\n|.)", re.DOTALL)
 _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "\n": "", "\r\n": ""}
 
 
-class Line(NamedTuple):
+class ConfLine(NamedTuple):
     """A line that is neither empty nor a comment, with quotes removed."""
 
     is_indented: bool
@@ -83,7 +83,7 @@ def read_ipsec_conf(file: Path) -> IpsecConf:
     )
 
 
-def parse_lines(text: str) -> Iterator[Line]:
+def parse_lines(text: str) -> Iterator[ConfLine]:
     """Split a text into lines of words. A quoted string may span lines."""
     is_indented = False
     words: list[str] = []
@@ -91,7 +91,7 @@ def parse_lines(text: str) -> Iterator[Line]:
     for token in _TOKEN.findall(f"\n{text}\n"):
         if token[0] == "\n":
             if words:
-                yield Line(is_indented, tuple(words), None if value is None else " ".join(value))
+                yield ConfLine(is_indented, tuple(words), None if value is None else " ".join(value))
             is_indented, words, value = len(token) > 1, [], None
         elif token == "=" and value is None:
             value = []
@@ -106,7 +106,7 @@ def _unescape(match: re.Match[str]) -> str:
 
 def _lines_with_includes(
     file: Path, including: tuple[Path, ...], unreadable: dict[Path, str]
-) -> Iterator[tuple[Path, Line]]:
+) -> Iterator[tuple[Path, ConfLine]]:
     for line in parse_lines(text_of(file, unreadable)):
         if line.words[0] != "include" or line.value is not None:
             yield file, line

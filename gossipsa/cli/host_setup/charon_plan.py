@@ -19,7 +19,7 @@ from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, CharonSetti
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, can_write, read_if_present
 from gossipsa.cli.host_setup.plugins import is_modular, is_switched_on, plugin_steps
 from gossipsa.cli.host_setup.settings_edit import set_setting
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 
 HA = "charon.plugins.ha"
 SEGMENT_COUNT = 16
@@ -80,7 +80,7 @@ def settings_text(wanted: Iterable[Wanted]) -> str:
     return text
 
 
-def plan_charon(plan: Plan, survey: Survey, wanted: Iterable[Wanted]) -> None:
+def plan_charon(plan: Plan, survey: HostSurvey, wanted: Iterable[Wanted]) -> None:
     """Add to the plan the settings that charon lacks, and the steps that make charon read them."""
     wanted = list(wanted)
     main = survey.files.file

@@ -20,7 +20,7 @@ from gossipsa.cli.host_setup.charon_plan import HA
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
 from gossipsa.cli.host_setup.pool_plan import ha_pools
-from gossipsa.cli.host_setup.survey import Survey, configured_vici
+from gossipsa.cli.host_setup.survey import HostSurvey, configured_vici
 from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key, toml_text
 from gossipsa.cli.new_configuration import configuration_text
 from gossipsa.config_table import read_toml
@@ -73,7 +73,7 @@ class _Editor:
                 raise ConfigurationError(str(error).replace(str(draft), str(self.planned.file))) from None
 
 
-def plan_configuration(plan: Plan, survey: Survey, options: SetupOptions) -> Configuration:
+def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) -> Configuration:
     """Add gossipsa.toml to the plan, and return what it will say. Raises ConfigurationError."""
     old = read_if_present(options.config)
     planned = FilePlan(file=options.config, old=old, new=old or "", takes_effect="when gossipsa next starts")
@@ -102,7 +102,7 @@ def plan_configuration(plan: Plan, survey: Survey, options: SetupOptions) -> Con
     return editor.load()
 
 
-def _start_file(plan: Plan, editor: _Editor, survey: Survey, options: SetupOptions) -> None:
+def _start_file(plan: Plan, editor: _Editor, survey: HostSurvey, options: SetupOptions) -> None:
     listen, accepting = (options.listen, None) if options.listen else _choose_address(survey, options)
     editor.planned.new = configuration_text(
         listen,
@@ -132,7 +132,7 @@ def _start_file(plan: Plan, editor: _Editor, survey: Survey, options: SetupOptio
         )
 
 
-def _choose_address(survey: Survey, options: SetupOptions) -> tuple[Endpoint, IpAddress | None]:
+def _choose_address(survey: HostSurvey, options: SetupOptions) -> tuple[Endpoint, IpAddress | None]:
     """The mesh address, and the address at which charon accepts clients if that is an alias beside it."""
     floating = {*options.service_addresses, *(linked for _, linked in options.linked)}
     fixed = [
@@ -209,7 +209,7 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
 
 
 def _follow_charon(
-    plan: Plan, editor: _Editor, ours: CharonSettings, survey: Survey, options: SetupOptions
+    plan: Plan, editor: _Editor, ours: CharonSettings, survey: HostSurvey, options: SetupOptions
 ) -> None:
     """Set the keys that must agree with charon's settings. A value that the operator wrote is kept."""
     if options.vici is not None and options.vici.absolute() != ours.vici_path:
@@ -257,7 +257,7 @@ def _agree(plan: Plan, editor: _Editor, key: str, name: str, value: int | str, *
         )
 
 
-def _own_addresses(editor: _Editor, survey: Survey, options: SetupOptions) -> None:
+def _own_addresses(editor: _Editor, survey: HostSurvey, options: SetupOptions) -> None:
     """Make sure that no address that moves between hosts serves as this gateway's own."""
     planned = editor.load()
     service = planned.gateway.addresses
@@ -290,5 +290,5 @@ def _own_addresses(editor: _Editor, survey: Survey, options: SetupOptions) -> No
     )
 
 
-def _mover(address: IpAddress, survey: Survey) -> str:
+def _mover(address: IpAddress, survey: HostSurvey) -> str:
     return "keepalived" if survey.keepalived.manages(address) else "gossipsa"

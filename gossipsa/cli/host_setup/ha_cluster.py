@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.errors import ConfigurationError
 
 _REMOTE = "charon.plugins.ha.remote"
 
 
-def refuse_ha_cluster(survey: Survey) -> None:
+def refuse_ha_cluster(survey: HostSurvey) -> None:
     """Raise ConfigurationError, with the migration steps, if the ha plugin has a partner on another host."""
     partner = survey.settings.get(_REMOTE, "")
     try:

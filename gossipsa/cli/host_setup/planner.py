@@ -13,14 +13,14 @@ from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan
 from gossipsa.cli.host_setup.pool_plan import plan_pools
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.errors import ConfigurationError
 from gossipsa.examination import Finding
 
 
-def make_plan(survey: Survey, options: SetupOptions) -> tuple[Plan, Configuration]:
+def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configuration]:
     """The plan, and the configuration that results from it.
 
     Raises:
@@ -47,7 +47,7 @@ def make_plan(survey: Survey, options: SetupOptions) -> tuple[Plan, Configuratio
     return plan, configuration
 
 
-def preparations(survey: Survey, options: SetupOptions, configuration: Configuration) -> Plan:
+def preparations(survey: HostSurvey, options: SetupOptions, configuration: Configuration) -> Plan:
     """The part of the plan that must be done before charon starts. Raises ConfigurationError."""
     assert configuration.charon is not None
     refuse_ha_cluster(survey)
@@ -70,7 +70,7 @@ def _frr_warnings(configuration: Configuration) -> Iterator[str]:
         yield f"{cause}. {each.remedy[0].upper()}{each.remedy[1:]}."
 
 
-def _accepting_steps(survey: Survey, configuration: Configuration) -> Iterator[str]:
+def _accepting_steps(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
     """A connection that is bound to addresses must also accept clients at the service addresses."""
     service = configuration.gateway.addresses
     addresses = dict.fromkeys([*service.own, *(each[0] for each in service.takes if each.num_addresses == 1)])
@@ -87,7 +87,7 @@ def _accepting_steps(survey: Survey, configuration: Configuration) -> Iterator[s
         )
 
 
-def _charon_steps(survey: Survey, *, is_changed: bool) -> Iterator[str]:
+def _charon_steps(survey: HostSurvey, *, is_changed: bool) -> Iterator[str]:
     if not survey.is_charon_running:
         if survey.files.file is not None:
             yield "Start charon."

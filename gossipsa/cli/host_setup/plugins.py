@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.backends.strongswan.configuration_file import is_enabled
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 
 _DEBIAN_PACKAGES = {
     "ha": "libcharon-extra-plugins",
@@ -19,18 +19,18 @@ _PURPOSES = {
 }
 
 
-def is_modular(survey: Survey) -> bool:
+def is_modular(survey: HostSurvey) -> bool:
     """True if each plugin's own `load` setting decides whether charon loads it."""
     return is_enabled(survey.settings.get("charon.load_modular"), default=False)
 
 
-def is_switched_on(survey: Survey, plugin: str) -> bool:
+def is_switched_on(survey: HostSurvey, plugin: str) -> bool:
     """True if the plugin's own `load` setting is `yes` or a priority."""
     value = survey.settings.get(f"charon.plugins.{plugin}.load", "")
     return is_enabled(value, default=value.isdecimal() and int(value) > 0)
 
 
-def plugin_steps(survey: Survey, plugin: str) -> Iterator[str]:
+def plugin_steps(survey: HostSurvey, plugin: str) -> Iterator[str]:
     """What only the operator can do so that charon loads the plugin."""
     is_loaded = survey.charon is not None and plugin in survey.charon.plugins
     if not is_loaded and survey.installed_plugins is not None and plugin not in survey.installed_plugins:

@@ -14,7 +14,7 @@ from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.cli.host_setup.charon_plan import HA, WITHOUT_MONITOR, Wanted
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import IpNetwork
 
@@ -41,7 +41,7 @@ def parse_pool(text: str) -> tuple[str, IpNetwork]:
     return name, network
 
 
-def ha_pools(survey: Survey, options: SetupOptions) -> dict[str, IpNetwork]:
+def ha_pools(survey: HostSurvey, options: SetupOptions) -> dict[str, IpNetwork]:
     """The pools that the ha plugin will have. Raises ConfigurationError if two of them overlap."""
     pools: dict[str, IpNetwork] = {}
     for pool in survey.pools:
@@ -58,7 +58,7 @@ def ha_pools(survey: Survey, options: SetupOptions) -> dict[str, IpNetwork]:
     return pools
 
 
-def plan_pools(plan: Plan, survey: Survey, options: SetupOptions) -> list[Wanted]:
+def plan_pools(plan: Plan, survey: HostSurvey, options: SetupOptions) -> list[Wanted]:
     """Add the operator's edits to the plan. Returns the settings that charon needs for the pools."""
     pools = ha_pools(survey, options)
     wanted = [
@@ -85,7 +85,7 @@ def plan_pools(plan: Plan, survey: Survey, options: SetupOptions) -> list[Wanted
     return [*wanted, *fallback_settings()] if pools else [WITHOUT_MONITOR]
 
 
-def pool_edits(survey: Survey, pools: Mapping[str, IpNetwork]) -> Iterator[str]:
+def pool_edits(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> Iterator[str]:
     """The edits of swanctl.conf and ipsec.conf that are still needed for connections to use these pools."""
     used = {name for each in survey.files.connections.values() for name in each.pools}
     for pool, name in _successors(survey, pools):
@@ -129,14 +129,14 @@ def fallback_settings() -> Iterator[Wanted]:
     yield Wanted(f"{HA}.heartbeat_delay", str(_HEARTBEAT_DELAY_MS), "", is_required=False)
 
 
-def _in_memory(survey: Survey) -> list[Pool]:
+def _in_memory(survey: HostSurvey) -> list[Pool]:
     """The pools that forget their leases when charon restarts. A single fixed address is no such pool."""
     return [
         pool for pool in survey.pools if pool.source in (Source.SWANCTL, Source.IPSEC_CONF) and pool.size > 1
     ]
 
 
-def _successors(survey: Survey, pools: Mapping[str, IpNetwork]) -> list[tuple[Pool, str]]:
+def _successors(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> list[tuple[Pool, str]]:
     """Each in-memory pool that an ha pool replaces, with the name of that ha pool.
 
     That is the ha pool with its name, or with some of its addresses. An ha pool that is otherwise unused
@@ -159,7 +159,7 @@ def _successors(survey: Survey, pools: Mapping[str, IpNetwork]) -> list[tuple[Po
     return found
 
 
-def _attributes(plan: Plan, survey: Survey, replaced: list[Pool]) -> Iterator[Wanted]:
+def _attributes(plan: Plan, survey: HostSurvey, replaced: list[Pool]) -> Iterator[Wanted]:
     """Move attributes such as `dns` to the attr plugin, which sends them to every client with a virtual IP.
 
     An attribute is moved only if every connection with a pool sends it already.

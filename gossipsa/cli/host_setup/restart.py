@@ -10,12 +10,12 @@ import trio
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.vici import ViciCommands
 from gossipsa.cli.host_setup.charon_plan import own_file
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 
 _TIMEOUT_NS = 5 * 10**9
 
 
-def why_restart(survey: Survey) -> str | None:
+def why_restart(survey: HostSurvey) -> str | None:
     """Why the running charon does not work with gossipsa yet, as a clause; None if no reason was found."""
     if survey.charon is None:
         return "charon does not answer over VICI" if survey.is_charon_running else None
@@ -29,7 +29,7 @@ def why_restart(survey: Survey) -> str | None:
     return None
 
 
-def restart_cost(survey: Survey) -> str | None:
+def restart_cost(survey: HostSurvey) -> str | None:
     """What a restart of the running charon would interrupt, as a sentence; None if nothing."""
     if survey.charon is None:
         return "A restart disconnects its clients, if it has any."

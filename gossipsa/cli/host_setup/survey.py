@@ -36,7 +36,7 @@ _PLUGIN_DIRECTORIES = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Survey:
+class HostSurvey:
     """The state of a host."""
 
     addresses: tuple[InterfaceAddress, ...]
@@ -97,7 +97,7 @@ class Survey:
         return "charon is not running"
 
 
-def survey_host(vici: Path | None = None) -> Survey:
+def survey_host(vici: Path | None = None) -> HostSurvey:
     """Look at the host. Raises KernelError.
 
     Args:
@@ -118,7 +118,7 @@ def survey_host(vici: Path | None = None) -> Survey:
         files = read_charon_configuration(daemon=charon.daemon)
     addresses = read_interface_addresses()
     plugins = [file for each in _PLUGIN_DIRECTORIES for file in each.glob("libstrongswan-*.so")]
-    return Survey(
+    return HostSurvey(
         addresses=addresses,
         keepalived=find_keepalived(addresses),
         files=files,

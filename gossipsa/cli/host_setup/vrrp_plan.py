@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.cli.host_setup.survey import Survey
+from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.keepalived import is_moved
 from gossipsa.identifiers import IpAddress
 
 
-def proposal(survey: Survey, configuration: Configuration, command: str) -> Iterator[str]:
+def proposal(survey: HostSurvey, configuration: Configuration, command: str) -> Iterator[str]:
     """A warning with the exact options, if keepalived has addresses that gossipsa would not move.
 
     Args:
@@ -45,7 +45,7 @@ def proposal(survey: Survey, configuration: Configuration, command: str) -> Iter
     )
 
 
-def retirement(survey: Survey, configuration: Configuration) -> Iterator[str]:
+def retirement(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
     """The step that retires keepalived, if both it and gossipsa are configured to move an address."""
     shared = [each.address for each in survey.keepalived.addresses if is_moved(each.address, configuration)]
     if shared and survey.keepalived.is_in_use:
@@ -60,7 +60,7 @@ def retirement(survey: Survey, configuration: Configuration) -> Iterator[str]:
         )
 
 
-def _used_by_clients(survey: Survey) -> list[IpAddress]:
+def _used_by_clients(survey: HostSurvey) -> list[IpAddress]:
     """keepalived's addresses that connections name; else those on the default route's interface; else all."""
     managed = survey.keepalived.addresses
     outside = {each.interface for each in survey.addresses if each.has_default_route}

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from gossipsa.core.addresses.states import State
+from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.failover.dead_gateways import IkeLiveness
-from gossipsa.core.model.address_messages import AddressClaim, Reason
+from gossipsa.core.model.address_messages import AddressClaim, HoldReason
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, GatewayName, IpAddress
 
 NO_EPOCH = Epoch(0, BootId(bytes(BOOT_ID_BYTES)))
@@ -42,7 +42,7 @@ class ServiceAddress:
 
     def __init__(self, address: IpAddress) -> None:
         self.address = address
-        self.state = State.ELSEWHERE
+        self.state = AddressState.ELSEWHERE
         self.claims: dict[GatewayName, AddressClaim] = {}
         """Of other gateways, as they said last: the dead are among them."""
         self.heard_ns: dict[GatewayName, int] = {}
@@ -71,7 +71,7 @@ class ServiceAddress:
         self.rival: GatewayName | None = None
         """Who is at it in our place."""
         self.passed_to: GatewayName | None = None
-        self.reason = Reason.HOME
+        self.reason = HoldReason.HOME
         self.since_ns = 0
         """When we got it."""
         self.was_left_here = False

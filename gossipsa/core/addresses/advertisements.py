@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.served_clients import Copies
-from gossipsa.core.addresses.states import State
+from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.failover.unused_routes import SETTLING_NS
-from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, Reason, TellAddresses
+from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, HoldReason, TellAddresses
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _S = 1_000_000_000
@@ -18,10 +18,12 @@ _ANSWER_NS = _S // 2
 """A reachable client confirms a redirect within this time."""
 
 
-class Advertisements(Part):
+class Advertisements(AddressComponent):
     """All is said at once, to whom it concerns, at the end of a run of the core."""
 
-    def __init__(self, shared: Shared, *, copies: Copies, paths: PathProbes | None = None) -> None:
+    def __init__(
+        self, shared: AddressDependencies, *, copies: Copies, paths: PathProbes | None = None
+    ) -> None:
         super().__init__(shared)
         self._copies = copies
         self._paths = paths
@@ -56,7 +58,7 @@ class Advertisements(Part):
         or where it has gone from here."""
         places: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
         for known in self._known:
-            if known.state is State.HELD:
+            if known.state is AddressState.HELD:
                 names = self._takers.order(known.address)
             elif known.epoch != NO_EPOCH and (name := known.holder or known.passed_to) is not None:
                 names = (name,)
@@ -127,4 +129,4 @@ class Advertisements(Part):
 
 def _may_have_clients(known: ServiceAddress, now_ns: int) -> bool:
     """True while those that an earlier boot served there are yet to be found."""
-    return known.reason is Reason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS
+    return known.reason is HoldReason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS

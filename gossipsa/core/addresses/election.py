@@ -10,11 +10,11 @@ from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.priority import AddressPriority
-from gossipsa.core.addresses.states import OURS, Event, State
+from gossipsa.core.addresses.states import OURS, AddressEvent, AddressState
 from gossipsa.core.failover.dead_gateways import IkeLiveness, IkeVerdict
-from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, Reason
+from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, HoldReason
 from gossipsa.core.model.effects import TakeAddress
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
@@ -24,7 +24,7 @@ _QUESTIONS_A_VETO = 3
 """An IKE daemon that answers is asked so often while one answer holds."""
 
 
-class Election(Part):
+class Election(AddressComponent):
     """All addresses that are watched, or asked for.
 
     Args:
@@ -35,13 +35,13 @@ class Election(Part):
 
     def __init__(
         self,
-        shared: Shared,
+        shared: AddressDependencies,
         *,
         news: Advertisements,
         turns: AddressPriority,
         timers: Timers[IpAddress],
         can_take: Callable[[ServiceAddress], bool],
-        fire: Callable[[ServiceAddress, Event, int], None],
+        fire: Callable[[ServiceAddress, AddressEvent, int], None],
     ) -> None:
         super().__init__(shared)
         self._news = news
@@ -61,7 +61,7 @@ class Election(Part):
 
     def entered(self, known: ServiceAddress) -> None:
         """An address is in another state."""
-        if known.state in (State.WATCHED, State.ASKED):
+        if known.state in (AddressState.WATCHED, AddressState.ASKED):
             self._watched[known.address] = None
         else:
             self._watched.pop(known.address, None)
@@ -72,21 +72,21 @@ class Election(Part):
             if known.doubted == name and known.liveness is not None:
                 known.liveness.hear_answer(address, now_ns=now_ns)
                 # mark: address-already-answers
-                if known.state is State.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
+                if known.state is AddressState.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
                     # Perhaps a taker that we do not hear was quicker.
                     self._outbox.report(
                         "address-vetoed",
                         gateway=name,
                         detail=f"{address}: the address still answers liveness probes",
                     )
-                    self._fire(known, Event.VETOED, now_ns)
+                    self._fire(known, AddressEvent.VETOED, now_ns)
 
     def doubt(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
-        if known.state is State.ELSEWHERE:
+        if known.state is AddressState.ELSEWHERE:
             known.doubted = name
             known.is_dead = False
             known.liveness = self.liveness_of(known, name)
-            self._fire(known, Event.DOUBTED, now_ns)
+            self._fire(known, AddressEvent.DOUBTED, now_ns)
 
     def liveness_of(self, known: ServiceAddress, name: GatewayName) -> IkeLiveness:
         # Whoever wants an address that nobody holds lives at its own one.
@@ -105,7 +105,7 @@ class Election(Part):
         for probe in known.liveness.tick(now_ns=now_ns):
             self._outbox.do(probe)
         verdict = self._verdict(known, now_ns)
-        if known.state is State.ASKED:
+        if known.state is AddressState.ASKED:
             if verdict is IkeVerdict.SILENT and not known.is_silent:
                 self._await_witnesses(known, now_ns)
             return
@@ -117,7 +117,7 @@ class Election(Part):
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
         if is_due and all(self._priority.is_before(known, asker) for asker in known.questions):
             self._outbid_askers(known)
-            self._fire(known, Event.SILENT, now_ns)
+            self._fire(known, AddressEvent.SILENT, now_ns)
         elif known.questions and verdict is not IkeVerdict.UNDECIDED:
             self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
 
@@ -155,7 +155,7 @@ class Election(Part):
         assert known.doubted is not None
         known.epoch = Epoch.above(known.highest.counter, self._me.boot)
         is_home = known.doubted == self._me.gateway and known.address in self._settings.own
-        known.reason = Reason.HOME if is_home else Reason.TAKEN
+        known.reason = HoldReason.HOME if is_home else HoldReason.TAKEN
         known.asked = dict.fromkeys(self.other_takers(known)[:_WITNESSES])
         known.is_silent = False
         question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
@@ -168,7 +168,7 @@ class Election(Part):
         """Nobody has answered us, and nothing else is in the way."""
         known.is_silent = True
         if not known.asked:
-            self._fire(known, Event.GRANTED, now_ns)
+            self._fire(known, AddressEvent.GRANTED, now_ns)
             return
         longest_ns = max(map(self._peers.round_trip_ns, known.asked))
         self._timers.set(known.address, now_ns + 2 * longest_ns + self._takeover.claim_wait_ns)
@@ -177,7 +177,7 @@ class Election(Part):
         known = self._known.meet(question.address)
         # A witness may have told us of this very epoch before its question came.
         is_higher = question.epoch >= known.highest
-        is_ours = known.state in OURS or known.state is State.LEAVING
+        is_ours = known.state in OURS or known.state is AddressState.LEAVING
         if is_ours or not is_higher or question.epoch.boot != sender.boot:
             self._reply(sender.gateway, known, question.epoch, AddressVerdict.OUTBID)
             if is_ours:
@@ -189,10 +189,10 @@ class Election(Part):
         else:
             self.doubt(known, question.holder, now_ns)
             known.questions[sender.gateway] = question.epoch
-            if known.state is State.ASKED and not known.is_silent:
+            if known.state is AddressState.ASKED and not known.is_silent:
                 # We have yet to find out, and answer then.
-                self._fire(known, Event.VETOED, now_ns)
-            elif known.state is not State.WATCHED:
+                self._fire(known, AddressEvent.VETOED, now_ns)
+            elif known.state is not AddressState.WATCHED:
                 # We asked ourselves, and heard nobody.
                 self._answer(known, is_silent=True, now_ns=now_ns)
 
@@ -211,7 +211,7 @@ class Election(Part):
                 known.rival = name
                 self._reply(name, known, epoch, AddressVerdict.GRANTED)
         if is_silent:
-            self._fire(known, Event.OUTBID, now_ns)
+            self._fire(known, AddressEvent.OUTBID, now_ns)
 
     def _reply(self, to: GatewayName, known: ServiceAddress, epoch: Epoch, verdict: AddressVerdict) -> None:
         answer = AnswerForAddress(address=known.address, epoch=epoch, verdict=verdict, known=known.highest)
@@ -222,12 +222,12 @@ class Election(Part):
         if known is None or known.epoch != answer.epoch:
             return
         known.promised = max(known.promised, answer.known)
-        if known.state is State.HELD and answer.known > known.epoch and not known.claims:
+        if known.state is AddressState.HELD and answer.known > known.epoch and not known.claims:
             # It remembers an earlier boot of ours. If anybody else holds the address, he says so himself.
             known.epoch = Epoch.above(answer.known.counter, self._me.boot)
             self._news.changed()
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
-        elif known.state is not State.ASKED or sender.gateway not in known.asked:
+        elif known.state is not AddressState.ASKED or sender.gateway not in known.asked:
             return
         elif answer.verdict is AddressVerdict.GRANTED:
             self.stop_waiting_for(known, sender.gateway, now_ns)
@@ -237,16 +237,16 @@ class Election(Part):
                 gateway=known.doubted,
                 detail=f"{known.address}: {sender.gateway} still reaches the gateway that holds it",
             )
-            self._fire(known, Event.VETOED, now_ns)
+            self._fire(known, AddressEvent.VETOED, now_ns)
         else:
             known.rival = sender.gateway
-            self._fire(known, Event.OUTBID, now_ns)
+            self._fire(known, AddressEvent.OUTBID, now_ns)
 
     def stop_waiting_for(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
-        if known.state is State.ASKED and name in known.asked:
+        if known.state is AddressState.ASKED and name in known.asked:
             del known.asked[name]
             if not known.asked and known.is_silent:
-                self._fire(known, Event.GRANTED, now_ns)
+                self._fire(known, AddressEvent.GRANTED, now_ns)
 
     def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
         """Those that live, but for us and whoever is doubted."""

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.part import Part
-from gossipsa.core.addresses.served_clients import Count
+from gossipsa.core.addresses.part import AddressComponent
+from gossipsa.core.addresses.served_clients import AddressClientCount
 from gossipsa.status import AddressStatus
 
 _S = 1_000_000_000
 
 
-class AddressInspection(Part):
+class AddressInspection(AddressComponent):
     """Changes nothing."""
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
@@ -22,7 +22,9 @@ class AddressInspection(Part):
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
         )
 
-    def _status(self, known: ServiceAddress, home: str, count: Count | None, now_ns: int) -> AddressStatus:
+    def _status(
+        self, known: ServiceAddress, home: str, count: AddressClientCount | None, now_ns: int
+    ) -> AddressStatus:
         others = [name for name in known.claims if self._peers.is_live(name)]
         if count is not None:
             return AddressStatus(

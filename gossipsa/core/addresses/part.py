@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.addresses.served_clients import ServedClients
+from gossipsa.core.addresses.served_clients import AddressClients
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.model.members import Members
@@ -13,7 +13,7 @@ from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.identifiers import GatewayInstance
 
 
-class Shared(msgspec.Struct, frozen=True, kw_only=True):
+class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
     """What there is once a gateway."""
 
     me: GatewayInstance
@@ -23,15 +23,15 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     """The other gateways."""
     takers: Standbys
     """What they say that they can hold."""
-    clients: ServedClients
+    clients: AddressClients
     outbox: Outbox
     """Takes what is to be done, said and reported."""
 
 
-class Part:
+class AddressComponent:
     """Has the shared things at hand."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: AddressDependencies) -> None:
         self._me = shared.me
         self._settings = shared.settings.addresses
         self._takeover = shared.settings.takeover

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords, in_parts
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
@@ -26,7 +26,7 @@ class _Released:
         self.due_ns = self.end_ns = 0
 
 
-class PendingReleases(Part):
+class PendingReleases(AddressComponent):
     """The clients are let go when the holder has their copies: after a partition it has none of those that
     connected meanwhile, and nobody else can call them.
 
@@ -34,7 +34,7 @@ class PendingReleases(Part):
     clients that we own, and we may have none left.
     """
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._ends_ns: dict[IpAddress, int] = {}
         self._look_ns = 0

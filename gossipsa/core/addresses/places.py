@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.priority import AddressPriority
-from gossipsa.core.addresses.states import OURS, State
-from gossipsa.core.model.address_messages import Reason
+from gossipsa.core.addresses.states import OURS, AddressState
+from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.identifiers import GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
 """So long a claim counts of a gateway that has yet to be seen alive."""
 
 
-class AddressPlaces(Part):
+class AddressPlaces(AddressComponent):
     """Looks at what is known, and changes nothing.
 
     Args:
@@ -29,7 +29,7 @@ class AddressPlaces(Part):
 
     def __init__(
         self,
-        shared: Shared,
+        shared: AddressDependencies,
         *,
         turns: AddressPriority,
         can_take: Callable[[ServiceAddress], bool],
@@ -51,7 +51,7 @@ class AddressPlaces(Part):
     def is_here(self, address: IpAddress) -> bool:
         """True if the host has it: what is sent from it may be answered here."""
         known = self._known.get(address)
-        return known is not None and known.state is State.HELD
+        return known is not None and known.state is AddressState.HELD
 
     def _is_here_alone(self, address: IpAddress) -> bool:
         """False while another gateway has it too: an answer to us might go there, and cost the client its
@@ -68,7 +68,7 @@ class AddressPlaces(Part):
     def _are_all_in_sight(self, address: IpAddress) -> bool:
         """True if whoever has it too would have said so. Who began anew cannot tell who is missing."""
         known = self._known[address]
-        if known.reason is Reason.FOUND and known.was_left_here:
+        if known.reason is HoldReason.FOUND and known.was_left_here:
             return False
         return all(map(self._peers.is_alive, self._takers.able(address)))
 
@@ -78,7 +78,7 @@ class AddressPlaces(Part):
         if known is None:
             return False
         is_next = known.is_dead and self._can_take(known) and self._priority.is_first(known)
-        return known.state in OURS or (known.state in (State.WATCHED, State.ASKED) and is_next)
+        return known.state in OURS or (known.state in (AddressState.WATCHED, AddressState.ASKED) and is_next)
 
     def is_served_elsewhere(self, address: IpAddress) -> bool:
         """True if another gateway that lives has it, or would take it."""

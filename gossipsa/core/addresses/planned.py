@@ -4,7 +4,7 @@ clients; or back home."""
 from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.identifiers import GatewayName
 
 _RETURNS_COUNTED_MAX = 6
@@ -15,10 +15,10 @@ _ARRIVING_NS = 120_000_000_000
 """So long after it came an address waits for clients that it would leave behind, at most."""
 
 
-class PlannedPasses(Part):
+class PlannedPasses(AddressComponent):
     """Its clients go along, so whoever gets it has copies of all of them."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._alive_since_ns: dict[GatewayName, int] = {}
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.part import Part
+from gossipsa.core.addresses.part import AddressComponent
 from gossipsa.core.model.address_messages import TAKERS_MAX
 from gossipsa.identifiers import GatewayName
 
 _MARGIN_NS = 250_000_000
 
 
-class AddressPriority(Part):
+class AddressPriority(AddressComponent):
     """Ours, among those of the others."""
 
     def takers_of(self, known: ServiceAddress) -> tuple[GatewayName, ...]:

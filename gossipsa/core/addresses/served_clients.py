@@ -35,7 +35,7 @@ Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[GatewayInstance, ...], in
 """Clients that are yet to be taken over here: to which address they speak, their replicas, and how many."""
 
 
-class Count(msgspec.Struct):
+class AddressClientCount(msgspec.Struct):
     """Of one address."""
 
     clients: int
@@ -44,7 +44,7 @@ class Count(msgspec.Struct):
     """Of how many of them each gateway has a copy."""
 
 
-class ServedClients:
+class AddressClients:
     """Asks the records of our clients."""
 
     def __init__(self, copies: Copies, *, awaited: Awaited, peers: Members) -> None:
@@ -52,7 +52,7 @@ class ServedClients:
         self._awaited = awaited
         self._peers = peers
         self._counted_ns = 0
-        self._counted: dict[IpAddress, Count] = {}
+        self._counted: dict[IpAddress, AddressClientCount] = {}
 
     def has_any(self, address: IpAddress) -> bool:
         """True if clients are served there."""
@@ -74,7 +74,7 @@ class ServedClients:
         """True for one that we have let go, and that nobody is known to have."""
         return self._copies.is_released(client)
 
-    def count(self, addresses: Collection[IpAddress], now_ns: int) -> Mapping[IpAddress, Count]:
+    def count(self, addresses: Collection[IpAddress], now_ns: int) -> Mapping[IpAddress, AddressClientCount]:
         """Of each of these addresses."""
         is_recent = now_ns < self._counted_ns + _COUNT_NS and self._counted.keys() == set(addresses)
         if not is_recent or sum(each.clients for each in self._counted.values()) <= _COUNTED_AT_ONCE:
@@ -87,7 +87,7 @@ class ServedClients:
                     count.kept.update(dict.fromkeys(living, clients))
         return self._counted
 
-    def _count_served(self, address: IpAddress) -> Count:
+    def _count_served(self, address: IpAddress) -> AddressClientCount:
         served = tuple(self._copies.owned_at(address))
         takers = [each.gateway for owned in served for each in owned.copies if owned.could_be_taken_by(each)]
-        return Count(len(served), Counter(takers))
+        return AddressClientCount(len(served), Counter(takers))

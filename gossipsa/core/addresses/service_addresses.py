@@ -19,14 +19,14 @@ from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
 from gossipsa.core.addresses.inspection import AddressInspection
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.addresses.part import Part, Shared
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.pending_releases import PendingReleases
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.planned import PlannedPasses
 from gossipsa.core.addresses.priority import AddressPriority
-from gossipsa.core.addresses.served_clients import Awaited, Copies, ServedClients
+from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copies
 from gossipsa.core.addresses.standbys import Standbys
-from gossipsa.core.addresses.states import OURS, TRANSITIONS, Event, State
+from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover.unused_routes import SETTLING_NS
 from gossipsa.core.model.address_messages import (
@@ -36,8 +36,8 @@ from gossipsa.core.model.address_messages import (
     AnswerForAddress,
     AskForAddress,
     GiveUpAddress,
+    HoldReason,
     PassAddress,
-    Reason,
     TellAddresses,
 )
 from gossipsa.core.model.effects import LeaveAddress, RememberPins, TakeAddress
@@ -73,7 +73,7 @@ _LEAVE_AGAIN_NS = 1 * _S
 _TELL_AGAIN_NS = 5 * _S
 
 
-class ServiceAddresses(Part):
+class ServiceAddresses(AddressComponent):
     """All service addresses, and what is being done about them here.
 
     Args:
@@ -91,13 +91,13 @@ class ServiceAddresses(Part):
         outbox: Outbox,
         entropy: Callable[[int], bytes],
     ) -> None:
-        shared = Shared(
+        shared = AddressDependencies(
             me=me,
             settings=settings,
             known=AddressTable(),
             peers=peers,
             takers=Standbys(peers=peers, settings=settings.replication),
-            clients=ServedClients(copies, awaited=awaited, peers=peers),
+            clients=AddressClients(copies, awaited=awaited, peers=peers),
             outbox=outbox,
         )
         super().__init__(shared)
@@ -216,9 +216,9 @@ class ServiceAddresses(Part):
                 if event.pinned:
                     self._remember_pins()
             case AddressTaken(address=address):
-                self._fire(self._known.meet(address), Event.TAKEN, now_ns)
+                self._fire(self._known.meet(address), AddressEvent.TAKEN, now_ns)
             case AddressLeft(address=address):
-                self._fire(self._known.meet(address), Event.LEFT, now_ns)
+                self._fire(self._known.meet(address), AddressEvent.LEFT, now_ns)
             case AddressFailed(address=address, reason=reason):
                 self._failed(self._known.meet(address), reason, now_ns)
             case AddressRequested():
@@ -299,15 +299,15 @@ class ServiceAddresses(Part):
 
     def _found(self, known: ServiceAddress, counter: int, now_ns: int) -> None:
         """It keeps its rank: whoever lost it to an earlier boot must not win it back by our start."""
-        known.reason = Reason.FOUND
+        known.reason = HoldReason.FOUND
         known.epoch = Epoch(max(counter, 1), self._me.boot)
         known.was_left_here = counter > 0
-        self._fire(known, Event.FOUND, now_ns)
+        self._fire(known, AddressEvent.FOUND, now_ns)
 
     def _carry_out(self, request: AddressRequested, now_ns: int) -> None:
         """What an operator wants of an address that is here."""
         known = self._known.get(request.address)
-        if known is None or known.state is not State.HELD:
+        if known is None or known.state is not AddressState.HELD:
             return
         if request.action is AddressAction.MOVE:
             takers = (request.to,) if request.to else self._takers.order(known.address)
@@ -324,23 +324,23 @@ class ServiceAddresses(Part):
     def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int) -> None:
         """Gives an address that is here to another gateway, with its clients."""
         known = self._known.get(address)
-        if known is not None and known.state is State.HELD:
+        if known is not None and known.state is AddressState.HELD:
             known.passed_to = to
-            self._fire(known, Event.PASSED, now_ns)
+            self._fire(known, AddressEvent.PASSED, now_ns)
 
     def _can_take(self, known: ServiceAddress) -> bool:
         return self._has_ike_daemon and not self._is_draining and self._settings.can_hold(known.address)
 
     # The table at work
 
-    def _fire(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
+    def _fire(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         """Something happened to an address. What the table does not know in its state changes nothing."""
-        if event is Event.DUE and known.doubted is None:
+        if event is AddressEvent.DUE and known.doubted is None:
             # It was passed to us, and refused by our host: whoever passed it on sees to it, and then all do.
-            event = Event.WELL
-        elif event is Event.DUE and known.holder is None and known.doubted != self._me.gateway:
+            event = AddressEvent.WELL
+        elif event is AddressEvent.DUE and known.holder is None and known.doubted != self._me.gateway:
             # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
-            event = Event.WELL
+            event = AddressEvent.WELL
             known.left_ns = now_ns - _PASSING_NS
         before = known.state
         after = TRANSITIONS[before].get(event)
@@ -350,46 +350,46 @@ class ServiceAddresses(Part):
         self._timers.cancel(known.address)
         self._succession.entered(known)
         match after:
-            case State.ELSEWHERE:
+            case AddressState.ELSEWHERE:
                 self._succession.forget(known)
-            case State.WATCHED:
-                if event is Event.VETOED:
+            case AddressState.WATCHED:
+                if event is AddressEvent.VETOED:
                     known.turn_ns = now_ns + self._takeover.claim_retry_ns
-            case State.ASKED:
+            case AddressState.ASKED:
                 self._succession.ask(known, now_ns)
-            case State.TAKING:
-                if event is Event.GIVEN:
+            case AddressState.TAKING:
+                if event is AddressEvent.GIVEN:
                     known.epoch = Epoch.above(known.highest.counter, self._me.boot)
-                    known.reason = Reason.PASSED
+                    known.reason = HoldReason.PASSED
                 self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
-            case State.HELD:
+            case AddressState.HELD:
                 self._hold(known, event, now_ns)
-            case State.LEAVING:
+            case AddressState.LEAVING:
                 if known.is_pinned:
                     known.is_pinned = False
                     self._remember_pins()
                 self._news.changed()
                 self.paths.address_left(known.address)
                 self._outbox.do(LeaveAddress(address=known.address))
-            case State.YIELDED:
+            case AddressState.YIELDED:
                 self._yield(known, event, now_ns)
 
     def _deadline(self, known: ServiceAddress, now_ns: int) -> None:
         match known.state:
-            case State.ASKED:
+            case AddressState.ASKED:
                 # Takers that do not answer are not awaited: they may have died too.
-                self._fire(known, Event.GRANTED, now_ns)
-            case State.HELD:
+                self._fire(known, AddressEvent.GRANTED, now_ns)
+            case AddressState.HELD:
                 self._tell_neighbours_again(known)
-            case State.LEAVING:
+            case AddressState.LEAVING:
                 self._outbox.do(LeaveAddress(address=known.address))
-            case State.YIELDED:
-                self._fire(known, Event.DUE, now_ns)
+            case AddressState.YIELDED:
+                self._fire(known, AddressEvent.DUE, now_ns)
 
-    def _hold(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
+    def _hold(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         known.since_ns = now_ns
         known.left_ns = None
-        if known.reason in (Reason.TAKEN, Reason.PASSED):
+        if known.reason in (HoldReason.TAKEN, HoldReason.PASSED):
             # Its clients come with it.
             known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
@@ -403,20 +403,20 @@ class ServiceAddresses(Part):
         self.paths.address_came(known.address)
         self._came.append(known.address)
 
-    def _yield(self, known: ServiceAddress, event: Event, now_ns: int) -> None:
+    def _yield(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         wait_ns = _TAKING_NS
-        if event is Event.FAILED:
+        if event is AddressEvent.FAILED:
             # One that nobody holds has no next taker.
             # mark: unheld-address-retried
             wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
-        elif event is Event.LEFT:
+        elif event is AddressEvent.LEFT:
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
             if known.passed_to is None:
                 # Who holds it has said so, and may never have heard that we had it.
                 if known.holder is not None:
                     self._outbox.send(known.holder, GiveUpAddress(address=known.address, epoch=known.epoch))
-                self._fire(known, Event.CLAIMED, now_ns)
+                self._fire(known, AddressEvent.CLAIMED, now_ns)
                 return
             wait_ns = _PASSING_NS
             self._outbox.send(known.passed_to, PassAddress(address=known.address, epoch=known.epoch))
@@ -428,16 +428,16 @@ class ServiceAddresses(Part):
 
     def _failed(self, known: ServiceAddress, reason: str, now_ns: int) -> None:
         self._outbox.report("address-failed", detail=f"{known.address}: {reason}")
-        if known.state is State.LEAVING:
+        if known.state is AddressState.LEAVING:
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
-        elif known.state is State.HELD:
+        elif known.state is AddressState.HELD:
             # It may lead to a gateway that has it no more.
             self._timers.set(known.address, now_ns + _TELL_AGAIN_NS)
-        elif known.state is State.TAKING:
+        elif known.state is AddressState.TAKING:
             for name in self._succession.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
             self._pending_releases.begin(known.address, now_ns=now_ns)
-            self._fire(known, Event.FAILED, now_ns)
+            self._fire(known, AddressEvent.FAILED, now_ns)
 
     # Who holds what
 
@@ -458,17 +458,17 @@ class ServiceAddresses(Part):
     def _hear_that_it_left(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
         left = known.claims.pop(name)
         del known.heard_ns[name]
-        if known.state is State.HELD:
+        if known.state is AddressState.HELD:
             self._tell_neighbours_again(known)
             self.paths.address_came(known.address)
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
     def _hear_that_it_was_given_up(self, sender: GatewayInstance, known: ServiceAddress, now_ns: int) -> None:
-        if known.state is State.HELD:
+        if known.state is AddressState.HELD:
             self._tell_neighbours_again(known)
         elif sender.gateway in (known.rival, known.passed_to):
-            self._fire(known, Event.DUE, now_ns)
+            self._fire(known, AddressEvent.DUE, now_ns)
 
     def _tell_neighbours_again(self, known: ServiceAddress) -> None:
         """They may have heard it last from another gateway, which has it no more."""
@@ -497,7 +497,7 @@ class ServiceAddresses(Part):
         if known.state in OURS and claim.epoch < known.epoch:
             self._outbox.report("address-contested", gateway=name, detail=str(claim.address))
             self._news.tell(name)
-        elif known.state is State.HELD and self._clients.has_any(known.address) and not claim.used:
+        elif known.state is AddressState.HELD and self._clients.has_any(known.address) and not claim.used:
             # It was taken from us, and our clients have stayed.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
             # mark: address-regained
@@ -506,7 +506,7 @@ class ServiceAddresses(Part):
             self._news.changed()
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
         elif known.state in OURS or known.doubted != name or before is None or before.epoch != claim.epoch:
-            self._fire(known, Event.CLAIMED, now_ns)
+            self._fire(known, AddressEvent.CLAIMED, now_ns)
 
     def _is_held_besides(self, known: ServiceAddress, name: GatewayName) -> bool:
         """True if another gateway than this one has taken it meanwhile."""
@@ -521,7 +521,7 @@ class ServiceAddresses(Part):
             self._outbox.send(sender.gateway, GiveUpAddress(address=address, epoch=epoch))
             return
         known.passed_to = sender.gateway
-        self._fire(known, Event.GIVEN, now_ns)
+        self._fire(known, AddressEvent.GIVEN, now_ns)
 
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
         """It neither takes addresses nor answers any more."""
@@ -530,12 +530,12 @@ class ServiceAddresses(Part):
         for known in self._known:
             self._succession.stop_waiting_for(known, name, now_ns)
             known.questions.pop(name, None)
-            if known.state is State.YIELDED and name in (known.rival, known.passed_to):
-                self._fire(known, Event.DUE, now_ns)
+            if known.state is AddressState.YIELDED and name in (known.rival, known.passed_to):
+                self._fire(known, AddressEvent.DUE, now_ns)
 
     def _holder_well(self, name: GatewayName, now_ns: int) -> None:
         for known in [each for each in self._known if each.doubted == name]:
-            self._fire(known, Event.WELL, now_ns)
+            self._fire(known, AddressEvent.WELL, now_ns)
 
     # From time to time
 
@@ -549,11 +549,11 @@ class ServiceAddresses(Part):
         if self._has_looked and self._has_heard_all(now_ns):
             for address in self._settings.own:
                 known = self._known.meet(address)
-                if known.state is State.ELSEWHERE and not any(map(self._peers.is_live, known.claims)):
+                if known.state is AddressState.ELSEWHERE and not any(map(self._peers.is_live, known.claims)):
                     self._want(known, now_ns)
             for known in self._known:
                 # mark: address-left-to-next-standby
-                if known.state is State.ELSEWHERE and self._is_left_to_us(known, now_ns):
+                if known.state is AddressState.ELSEWHERE and self._is_left_to_us(known, now_ns):
                     self._want(known, now_ns)
 
     def _want(self, known: ServiceAddress, now_ns: int) -> None:
@@ -593,8 +593,8 @@ class ServiceAddresses(Part):
 
 
 _WHY = {
-    Reason.HOME: "this gateway is its home",
-    Reason.TAKEN: "its previous gateway failed",
-    Reason.PASSED: "handed over by its previous gateway",
-    Reason.FOUND: "already on this host at startup",
+    HoldReason.HOME: "this gateway is its home",
+    HoldReason.TAKEN: "its previous gateway failed",
+    HoldReason.PASSED: "handed over by its previous gateway",
+    HoldReason.FOUND: "already on this host at startup",
 }

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from enum import Enum
 
 
-class State(Enum):
+class AddressState(Enum):
     """Where an address stands with this gateway."""
 
     ELSEWHERE = "elsewhere"
@@ -29,7 +29,7 @@ class State(Enum):
     YIELDED = "yielded"
 
 
-class Event(Enum):
+class AddressEvent(Enum):
     """What can happen to it."""
 
     DOUBTED = "doubted"
@@ -59,49 +59,49 @@ class Event(Enum):
     """Whoever was at it has had time enough."""
 
 
-TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
-    State.ELSEWHERE: {
-        Event.DOUBTED: State.WATCHED,
-        Event.FOUND: State.HELD,
-        Event.GIVEN: State.TAKING,
+TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
+    AddressState.ELSEWHERE: {
+        AddressEvent.DOUBTED: AddressState.WATCHED,
+        AddressEvent.FOUND: AddressState.HELD,
+        AddressEvent.GIVEN: AddressState.TAKING,
     },
-    State.WATCHED: {
-        Event.WELL: State.ELSEWHERE,
-        Event.SILENT: State.ASKED,
-        Event.OUTBID: State.YIELDED,
-        Event.CLAIMED: State.ELSEWHERE,
-        Event.FOUND: State.HELD,
-        Event.GIVEN: State.TAKING,
+    AddressState.WATCHED: {
+        AddressEvent.WELL: AddressState.ELSEWHERE,
+        AddressEvent.SILENT: AddressState.ASKED,
+        AddressEvent.OUTBID: AddressState.YIELDED,
+        AddressEvent.CLAIMED: AddressState.ELSEWHERE,
+        AddressEvent.FOUND: AddressState.HELD,
+        AddressEvent.GIVEN: AddressState.TAKING,
     },
-    State.ASKED: {
-        Event.WELL: State.ELSEWHERE,
-        Event.GRANTED: State.TAKING,
-        Event.VETOED: State.WATCHED,
-        Event.OUTBID: State.YIELDED,
-        Event.CLAIMED: State.ELSEWHERE,
-        Event.GIVEN: State.TAKING,
+    AddressState.ASKED: {
+        AddressEvent.WELL: AddressState.ELSEWHERE,
+        AddressEvent.GRANTED: AddressState.TAKING,
+        AddressEvent.VETOED: AddressState.WATCHED,
+        AddressEvent.OUTBID: AddressState.YIELDED,
+        AddressEvent.CLAIMED: AddressState.ELSEWHERE,
+        AddressEvent.GIVEN: AddressState.TAKING,
     },
-    State.TAKING: {
-        Event.TAKEN: State.HELD,
-        Event.FAILED: State.YIELDED,
+    AddressState.TAKING: {
+        AddressEvent.TAKEN: AddressState.HELD,
+        AddressEvent.FAILED: AddressState.YIELDED,
         # What was begun may be done already.
-        Event.WELL: State.LEAVING,
-        Event.CLAIMED: State.LEAVING,
+        AddressEvent.WELL: AddressState.LEAVING,
+        AddressEvent.CLAIMED: AddressState.LEAVING,
     },
-    State.HELD: {
-        Event.CLAIMED: State.LEAVING,
-        Event.PASSED: State.LEAVING,
+    AddressState.HELD: {
+        AddressEvent.CLAIMED: AddressState.LEAVING,
+        AddressEvent.PASSED: AddressState.LEAVING,
     },
-    State.LEAVING: {
-        Event.LEFT: State.YIELDED,
+    AddressState.LEAVING: {
+        AddressEvent.LEFT: AddressState.YIELDED,
     },
-    State.YIELDED: {
-        Event.WELL: State.ELSEWHERE,
-        Event.CLAIMED: State.ELSEWHERE,
-        Event.DUE: State.WATCHED,
-        Event.GIVEN: State.TAKING,
+    AddressState.YIELDED: {
+        AddressEvent.WELL: AddressState.ELSEWHERE,
+        AddressEvent.CLAIMED: AddressState.ELSEWHERE,
+        AddressEvent.DUE: AddressState.WATCHED,
+        AddressEvent.GIVEN: AddressState.TAKING,
     },
 }
 
-OURS = frozenset({State.TAKING, State.HELD})
+OURS = frozenset({AddressState.TAKING, AddressState.HELD})
 """Clients of the address are to be served here."""

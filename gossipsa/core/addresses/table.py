@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.states import State
+from gossipsa.core.addresses.states import AddressState
 from gossipsa.identifiers import GatewayName, IpAddress
 
 _KNOWN_MAX = 16_384
@@ -41,7 +41,7 @@ class AddressTable:
 
     def held(self) -> list[ServiceAddress]:
         """Those that are here."""
-        return [known for known in self._known.values() if known.state is State.HELD]
+        return [known for known in self._known.values() if known.state is AddressState.HELD]
 
     def held_by(self, name: GatewayName) -> list[ServiceAddress]:
         """Those of which another gateway is the holder."""

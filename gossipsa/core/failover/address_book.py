@@ -14,7 +14,7 @@ from itertools import chain, islice
 
 import msgspec
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State
 from gossipsa.core.model.failover_messages import HeldAddress, HoldAddresses
 from gossipsa.core.model.record import ClientRecord
@@ -47,10 +47,10 @@ class _Home(msgspec.Struct):
     """False if that may be another one than `held` makes."""
 
 
-class AddressBook(Part):
+class AddressBook(FailoverComponent):
     """What others hold of our pools' addresses, and what we hold of theirs."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._homes: dict[GatewayName, _Home] = {}
         self._held: dict[GatewayName, dict[IpAddress, bytes]] = {}

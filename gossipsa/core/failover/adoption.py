@@ -24,7 +24,7 @@ from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.own_clients import OwnClients
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.failover.states import INSTALLED
@@ -65,12 +65,12 @@ FOUND_WITHIN_NS = 20_000_000_000
 """After the first word of the IKE daemon: until then it has told of all that it had before our start."""
 
 
-class Adoption(Part):
+class Adoption(FailoverComponent):
     """Recalls records, has the driver look for their clients, and owns those that are there."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         keyring: Keyring,
         coordinator: Coordinator,

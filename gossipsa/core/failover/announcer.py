@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, in_parts
 from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
@@ -43,10 +43,10 @@ class _Announcements:
         return earliest(self.due_ns if self.has_next else None, self.under_way.next_deadline_ns())
 
 
-class Announcer(Part):
+class Announcer(FailoverComponent):
     """Announcements waiting for an acknowledgement, by gateway."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._to: dict[GatewayName, _Announcements] = {}
         self._flushed_ns = 0

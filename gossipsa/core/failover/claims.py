@@ -14,7 +14,7 @@ from __future__ import annotations
 from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import SHARED_MIN
 from gossipsa.core.failover.states import PAST_CLAIM, Event, State
 from gossipsa.core.model.failover_messages import (
@@ -22,9 +22,9 @@ from gossipsa.core.model.failover_messages import (
     CeilingClaim,
     Claim,
     ClaimAnswer,
+    ClaimVerdict,
     ClientClaim,
     EndClaims,
-    Verdict,
 )
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords
@@ -38,10 +38,12 @@ _AT_WORK_NS = 10_000_000_000
 """A taker of very many clients that neither claims nor answers for so long is at work no more."""
 
 
-class Claims(Part):
+class Claims(FailoverComponent):
     """Ours, and those of others."""
 
-    def __init__(self, shared: Shared, *, numbers: TakerNumbers, dead_gateways: DeadGateways) -> None:
+    def __init__(
+        self, shared: FailoverDependencies, *, numbers: TakerNumbers, dead_gateways: DeadGateways
+    ) -> None:
         super().__init__(shared)
         self._numbers = numbers
         self._dead_gateways = dead_gateways
@@ -92,9 +94,9 @@ class Claims(Part):
             self._note_answer_time(case.attempt, sender.gateway, now_ns)
             if case.state is not State.CLAIMING:
                 continue
-            if answer.verdict is Verdict.GRANTED:
+            if answer.verdict is ClaimVerdict.GRANTED:
                 self._stop_waiting_for(case, sender.gateway, now_ns)
-            elif answer.verdict is Verdict.OWNER_ALIVE:
+            elif answer.verdict is ClaimVerdict.OWNER_ALIVE:
                 self._contexts.fire(case, Event.CLAIM_DEFERRED, now_ns=now_ns)
             else:
                 self._yield_to(case, sender.gateway, answer.known, now_ns)
@@ -182,7 +184,7 @@ class Claims(Part):
 
     def _judge(
         self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int
-    ) -> tuple[Verdict, Epoch]:
+    ) -> tuple[ClaimVerdict, Epoch]:
         """The verdict, and the highest epoch that we know.
 
         Args:
@@ -190,7 +192,7 @@ class Claims(Part):
         """
         owned = self._replicator.get(claim.client)
         if owned is not None:
-            return Verdict.OWNER_ALIVE, owned.record.epoch
+            return ClaimVerdict.OWNER_ALIVE, owned.record.epoch
         record = self._store.get(claim.client)
         if claim.epoch.boot != sender.boot:
             self._outbox.report(
@@ -198,28 +200,28 @@ class Claims(Part):
                 gateway=sender.gateway,
                 detail="the claim's epoch belongs to another instance",
             )
-            return Verdict.OUTBID, claim.epoch
+            return ClaimVerdict.OUTBID, claim.epoch
         if record is None:
-            return Verdict.GRANTED, claim.epoch
+            return ClaimVerdict.GRANTED, claim.epoch
         if record.epoch >= claim.epoch:
-            return Verdict.OUTBID, record.epoch
+            return ClaimVerdict.OUTBID, record.epoch
         case = self._contexts.being_taken(claim.client)
         if record.owner != sender.gateway and not (case is not None and case.attempt.released):
             if self._peers.is_alive(record.owner):
                 # It may have told the claimer that it has nothing of the client, and not know that we wait.
                 self._notices.remind_restarted_owner(record)
-                return Verdict.OWNER_ALIVE, record.epoch
+                return ClaimVerdict.OWNER_ALIVE, record.epoch
             # mark: takeover-vetoed-by-probe
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
                 # The claimer knows nothing of this owner, and has not asked its IKE daemon.
-                return Verdict.OWNER_ALIVE, record.epoch
+                return ClaimVerdict.OWNER_ALIVE, record.epoch
         if case is None:
             case = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
         elif case.state in PAST_CLAIM or (case.state is State.CLAIMING and case.attempt.epoch > claim.epoch):
-            return Verdict.OUTBID, case.attempt.epoch
+            return ClaimVerdict.OUTBID, case.attempt.epoch
         elif case.attempt.promised > claim.epoch and case.attempt.rival not in (None, sender.gateway):
-            return Verdict.OUTBID, case.attempt.promised
+            return ClaimVerdict.OUTBID, case.attempt.promised
         self._numbers.claim_granted(claim, record)
         self._store.raise_ceilings(claim.client, {each.outbound_spi: each.ceiling for each in claim.ceilings})
         self._yield_to(case, sender.gateway, claim.epoch, now_ns)
-        return Verdict.GRANTED, claim.epoch
+        return ClaimVerdict.GRANTED, claim.epoch

@@ -213,7 +213,7 @@ class Attempt(msgspec.Struct, eq=False):
         return self.held_until_ns
 
 
-class Handover(msgspec.Struct, eq=False):
+class ClientHandover(msgspec.Struct, eq=False):
     """A planned move, or a call back."""
 
     target: GatewayInstance
@@ -635,7 +635,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     """What led to the state."""
     in_takeover: Attempt | None = None
     in_ownership: OwnedRecord | None = None
-    in_move: Handover | None = None
+    in_move: ClientHandover | None = None
     whereabouts: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
     open_call: ForeignRedirect | None = None
     """One whose end the taker has yet to tell."""
@@ -657,7 +657,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         return self.in_takeover
 
     @property
-    def handover(self) -> Handover:
+    def handover(self) -> ClientHandover:
         assert self.in_move is not None
         return self.in_move
 
@@ -744,7 +744,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     def begin_takeover(self, attempt: Attempt) -> None:
         self.in_takeover = attempt
 
-    def begin_move(self, handover: Handover) -> None:
+    def begin_move(self, handover: ClientHandover) -> None:
         self.in_move = handover
 
     def begin_ownership(self, owned: OwnedRecord) -> None:

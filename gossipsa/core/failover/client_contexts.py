@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
 from typing import Any
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext, Handover
+from gossipsa.core.failover.client_context import Attempt, ClientContext, ClientHandover
 from gossipsa.core.failover.states import ACTIONS, IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
@@ -258,7 +258,7 @@ class ClientContexts:
         self.fire(case, Event.BEGUN, now_ns=now_ns)
         return case
 
-    def begin_move(self, case: ClientContext, handover: Handover, event: Event, *, now_ns: int) -> None:
+    def begin_move(self, case: ClientContext, handover: ClientHandover, event: Event, *, now_ns: int) -> None:
         """Of a client with which nothing is being done."""
         assert case.state is State.OURS
         case.begin_move(handover)

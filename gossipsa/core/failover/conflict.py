@@ -26,7 +26,7 @@ from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.numbers import PacedRekeys
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.failover.states import AT_TARGET, Event, State
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
@@ -74,11 +74,11 @@ def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> Resolved
     return ResolvedOwner.UNHEARD if _has_one_ike_sa(case, rival) else ResolvedOwner.CONNECTED_TWICE
 
 
-class Conflicts(Part):
+class Conflicts(FailoverComponent):
     """Does what `resolve_owner` says, and waits for the client's word where that has to decide."""
 
     def __init__(
-        self, shared: Shared, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
+        self, shared: FailoverDependencies, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
     ) -> None:
         super().__init__(shared)
         self._announcer = announcer

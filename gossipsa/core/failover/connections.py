@@ -22,7 +22,7 @@ from collections.abc import Iterator
 
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import FRESH_NS, Conflicts
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.route_generations import RouteGenerations
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.effects import NoteClientNetworks
@@ -45,10 +45,10 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
     )
 
 
-class Connections(Part):
+class Connections(FailoverComponent):
     """Finds those of one peer, among owned clients and among records kept for others."""
 
-    def __init__(self, shared: Shared, *, takeovers: Takeovers, conflicts: Conflicts) -> None:
+    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers, conflicts: Conflicts) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._conflicts = conflicts

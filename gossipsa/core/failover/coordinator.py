@@ -14,7 +14,7 @@ from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
@@ -33,7 +33,7 @@ _IDLE = frozenset({State.WAITING, State.YIELDED, State.HELD})
 """There may be very many in these states: nothing of them is installed, or claimed."""
 
 
-class Coordinator(Part):
+class Coordinator(FailoverComponent):
     """All takeovers of this gateway, and its part in those of others.
 
     Args:
@@ -43,7 +43,7 @@ class Coordinator(Part):
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         announcer: Announcer,
         calls_client_of: Callable[[GatewayInstance], None],

@@ -18,7 +18,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
@@ -44,12 +44,12 @@ class _DeadGateway:
         self.vetoed = False
 
 
-class DeadGateways(Part):
+class DeadGateways(FailoverComponent):
     """Asks their IKE daemons, and says with which clients to begin, in which order."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         turns: TakeoverPriority,
         awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
@@ -212,10 +212,10 @@ _DROPPED_AT_ONCE = 512
 """Some 10 ms of work."""
 
 
-class LeftGateways(Part):
+class LeftGateways(FailoverComponent):
     """Drops the copies of those that are not back within `hold_ns`, as of clients that do not answer."""
 
-    def __init__(self, shared: Shared, *, is_being_taken: Callable[[ClientId], bool]) -> None:
+    def __init__(self, shared: FailoverDependencies, *, is_being_taken: Callable[[ClientId], bool]) -> None:
         super().__init__(shared)
         self._is_being_taken = is_being_taken
         self._timers: Timers[GatewayName] = Timers()

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import islice
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import local_endpoint, with_endpoints
 from gossipsa.core.failover.unchecked_copies import UncheckedCopies
 from gossipsa.core.model.effects import CheckClients
@@ -39,10 +39,10 @@ _NEW_MEANS = ClientId(b"")
 """Waits among the clients of whom an owner is to be told: it may try again those that are not here."""
 
 
-class Eligibility(Part):
+class Eligibility(FailoverComponent):
     """Finds out about each copy here, and tells the owners."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ike_port = shared.settings.ike_port
         self._resend_interval_ns = shared.settings.replication.resend_interval_ns

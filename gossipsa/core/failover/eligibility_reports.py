@@ -6,7 +6,7 @@ other: what belongs together is one event.
 
 from __future__ import annotations
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId
 
@@ -16,10 +16,10 @@ _GATHER_NS = 10_000_000_000
 """They wait no longer than that."""
 
 
-class EligibilityReports(Part):
+class EligibilityReports(FailoverComponent):
     """Watches the replicator's `immovable`."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._begun_ns: int | None = None
         """Since when there are news that were not told."""

@@ -22,10 +22,10 @@ Such a client is out of step with the target until it gives its IKE_SA up; the l
 
 from __future__ import annotations
 
-from gossipsa.core.failover.client_context import ClientContext, Handover
+from gossipsa.core.failover.client_context import ClientContext, ClientHandover
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
@@ -47,12 +47,12 @@ _LEAVING_NS = 2_000 * _MS
 """Longer than a target takes from the client's answer until it serves."""
 
 
-class Handovers(Part):
+class Handovers(FailoverComponent):
     """All planned moves away from this gateway: what is done in each of their states."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         conflicts: Conflicts,
         removals: Removals,
@@ -86,7 +86,7 @@ class Handovers(Part):
         case = self._contexts.open(client)
         if case.state is State.OURS:
             self._chosen[client] = case
-            self._contexts.begin_move(case, Handover(target), Event.MOVE_WANTED, now_ns=now_ns)
+            self._contexts.begin_move(case, ClientHandover(target), Event.MOVE_WANTED, now_ns=now_ns)
         return case.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:

@@ -10,7 +10,7 @@ import msgspec
 
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
 from gossipsa.core.model.effects import (
     ActivateClient,
@@ -29,10 +29,10 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 _UNTAKEN_MAX = 16
 
 
-class Installs(Part):
+class Installs(FailoverComponent):
     """Has IKE daemon and kernel get clients, and prepares what these are told."""
 
-    def __init__(self, shared: Shared, *, numbers: TakerNumbers) -> None:
+    def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
         self._numbers = numbers
         self._ike_port = shared.settings.ike_port
@@ -218,10 +218,10 @@ def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...]
     return tuple(untaken) if is_living else (*untaken, known, known + 1)
 
 
-class Removals(Part):
+class Removals(FailoverComponent):
     """Clients that are being taken out, since another gateway owns them or may take them."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._count = 0
 

@@ -9,7 +9,7 @@ from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import Removals
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import (
@@ -28,12 +28,12 @@ from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 
-class KeptRecords(Part):
+class KeptRecords(FailoverComponent):
     """Stores and drops records; the highest epoch wins, and whoever believes otherwise is told."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         takeovers: Takeovers,
         announcer: Announcer,

@@ -18,7 +18,7 @@ from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, with_endpoints
 from gossipsa.core.failover.states import Event
 from gossipsa.core.model.effects import RemoveClient
@@ -37,10 +37,10 @@ class _Probe(msgspec.Struct):
     redirect: Redirect
 
 
-class LateRekeys(Part):
+class LateRekeys(FailoverComponent):
     """Probes the IKE_SAs that former owners negotiated late, at most one for each owned client."""
 
-    def __init__(self, shared: Shared, *, numbers: TakerNumbers) -> None:
+    def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
         self._numbers = numbers
         self._probes: dict[ClientId, _Probe] = {}

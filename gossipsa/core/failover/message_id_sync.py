@@ -27,7 +27,7 @@ from __future__ import annotations
 
 from gossipsa.core.failover.client_context import ClientContext, IkeWindow
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.used_message_ids import (
     LEFT_OUT_MAX,
     RESERVED,
@@ -50,10 +50,10 @@ _ASKING_NS = 200_000_000
 """The IKE daemon tells within that time what it asks a client, and what it has answered."""
 
 
-class MessageIdSync(Part):
+class MessageIdSync(FailoverComponent):
     """Brings owned clients and IKE daemon into step: see `IkeWindow`."""
 
-    def __init__(self, shared: Shared, *, used_message_ids: UsedMessageIds) -> None:
+    def __init__(self, shared: FailoverDependencies, *, used_message_ids: UsedMessageIds) -> None:
         super().__init__(shared)
         self._used_message_ids = used_message_ids
         self._ignored: list[ClientContext] = []

@@ -25,7 +25,7 @@ from collections import deque
 
 from gossipsa.core.failover.client_context import Attempt, ClientContext, OthersClaims
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.failover_messages import ClientClaim
 from gossipsa.core.model.inputs import PacketLimitReached
@@ -37,10 +37,10 @@ from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ends_of
 
 
-class TakerNumbers(Part):
+class TakerNumbers(FailoverComponent):
     """Chooses them from the lanes that the owner granted us."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
 
@@ -118,10 +118,10 @@ def _ceiling_by(claims: OthersClaims, outbound_spi: int) -> int:
 _RAISE_WAIT_NS = 1_000_000_000
 
 
-class RaisedCeilings(Part):
+class RaisedCeilings(FailoverComponent):
     """Outbound SAs of owned clients whose higher ceilings are on their way to the replicas."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
         self._deadlines.on(Due.CEILING, self.use_known)
@@ -221,10 +221,10 @@ REKEY_REQUESTS_MAX = 3
 REKEY_OVERDUE_NS = 60_000_000_000
 
 
-class PacedRekeys(Part):
+class PacedRekeys(FailoverComponent):
     """Clients whose SAs are due for a rekey, in the order in which they were taken over."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._waiting: dict[ClientId, int] = {}
         """When each is due, the first one first."""

@@ -8,7 +8,7 @@ from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections, has_spoken
 from gossipsa.core.failover.coordinator import Coordinator
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.model.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
 from gossipsa.core.model.failover_messages import Claim, CloseWindows
@@ -20,7 +20,7 @@ _FINDING_NS = 2_000_000_000
 """What the IKE daemon tells sooner after a client was adopted may have happened before."""
 
 
-class OwnClients(Part):
+class OwnClients(FailoverComponent):
     """Makes records of them, and keeps those up to date.
 
     Args:
@@ -29,7 +29,7 @@ class OwnClients(Part):
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         coordinator: Coordinator,
         conflicts: Conflicts,

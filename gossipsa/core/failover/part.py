@@ -20,7 +20,7 @@ from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import GatewayInstance
 
 
-class Shared(msgspec.Struct, frozen=True, kw_only=True):
+class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     """The objects of which each gateway has exactly one."""
 
     me: GatewayInstance
@@ -46,10 +46,10 @@ class Shared(msgspec.Struct, frozen=True, kw_only=True):
     """Returns that many fresh random bytes."""
 
 
-class Part:
+class FailoverComponent:
     """Has the shared things at hand. Other parts on which it relies are named by its constructor."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         self._me = shared.me
         self._settings = shared.settings.takeover
         self._peers = shared.peers

@@ -10,7 +10,7 @@ from collections import deque
 from itertools import islice
 
 from gossipsa.core.failover.handovers import Handovers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -41,10 +41,10 @@ class MoveClient(Input, frozen=True):
     """None: to the one that would take it over."""
 
 
-class PlannedMoves(Part):
+class PlannedMoves(FailoverComponent):
     """Begins handovers, a few at a time, as long as there is reason to."""
 
-    def __init__(self, shared: Shared, *, handovers: Handovers) -> None:
+    def __init__(self, shared: FailoverDependencies, *, handovers: Handovers) -> None:
         super().__init__(shared)
         self._handovers = handovers
         self._is_draining = False

@@ -19,7 +19,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import count
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
@@ -44,10 +44,10 @@ _AT_WORK_WITH_MANY_NS = 3_000 * _MS
 """The same if it has very many to take: it is slow, and two that call the same clients are slower."""
 
 
-class TakeoverPriority(Part):
+class TakeoverPriority(FailoverComponent):
     """The order in which replicas of a record begin, and how long one waits for those before it."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._random = shared.random
         self._at_work_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}

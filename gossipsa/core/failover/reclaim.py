@@ -19,11 +19,11 @@ from functools import partial
 
 import msgspec
 
-from gossipsa.core.failover.client_context import ClientContext, ForeignRedirect, Handover, Rival
+from gossipsa.core.failover.client_context import ClientContext, ClientHandover, ForeignRedirect, Rival
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
@@ -35,12 +35,12 @@ _ACTIVATION_NS = 50_000_000
 """Until we look again whether a client that has just answered us is served."""
 
 
-class Reclaim(Part):
+class Reclaim(FailoverComponent):
     """Who is called back and when, and how every move ends by which the client stays."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         conflicts: Conflicts,
         used_message_ids: UsedMessageIds,
@@ -118,7 +118,7 @@ class Reclaim(Part):
         """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
         handover = case.in_move
         if handover is None:
-            asking = Handover(rival.holder, rival=rival, is_called=False)
+            asking = ClientHandover(rival.holder, rival=rival, is_called=False)
             self._contexts.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
         else:
             # It is asked already, or will be if the target does not take it.
@@ -144,7 +144,7 @@ class Reclaim(Part):
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
-            handover = Handover(call.taker, next_message_id=call.next_message_id)
+            handover = ClientHandover(call.taker, next_message_id=call.next_message_id)
             self._contexts.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
     def _end_call(self, case: ClientContext, call: ForeignRedirect) -> None:
@@ -236,7 +236,7 @@ class Reclaim(Part):
         if not self._used_message_ids.skip(case, handover.redirect):
             self._send_unsent(case, until_ns=now_ns + wait_ns)
 
-    def _asked_max(self, handover: Handover) -> int:
+    def _asked_max(self, handover: ClientHandover) -> int:
         """How often a client is asked that may be a rival's: one of two gateways gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from gossipsa.core.failover.part import Part
+from gossipsa.core.failover.part import FailoverComponent
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.failover.states import PAST_CLAIM
 from gossipsa.core.model.record import ClientRecord
@@ -22,7 +22,7 @@ _RETURNED_AT_ONCE = 256
 _LOOKED_AT_AT_ONCE = 8_192
 
 
-class RecoverySource(Part):
+class RecoverySource(FailoverComponent):
     """The other side of adoption.py."""
 
     def gateway_started(self, name: GatewayName, *, live: int) -> None:

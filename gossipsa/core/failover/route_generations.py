@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Iterable
 
 from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import RouteClient
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.peer_index import peer_keys
@@ -28,10 +28,10 @@ def route_of(record: ClientRecord) -> RouteClient:
     )
 
 
-class RouteGenerations(Part):
+class RouteGenerations(FailoverComponent):
     """Raises the route generations of owned clients."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._recent: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
         """Generation and time of recent moves by peer key, oldest first. They outlive the records."""

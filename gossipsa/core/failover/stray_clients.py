@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.failover_messages import AnswerOffers, OfferAnswer, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint
@@ -19,7 +19,7 @@ from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 
 
-class StrayClients(Part):
+class StrayClients(FailoverComponent):
     """Hears them, and tells their owners.
 
     Args:
@@ -29,7 +29,7 @@ class StrayClients(Part):
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         is_being_taken: Callable[[ClientId], bool],
         claim_if_served: Callable[[ClientRecord], bool],

@@ -12,7 +12,7 @@ from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import InstallQueue, TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
@@ -37,12 +37,12 @@ _ANSWERED_WITHIN_NS = 500_000_000
 """A client that took longer did not hear us at first, which says nothing of others."""
 
 
-class Takeovers(Part):
+class Takeovers(FailoverComponent):
     """Leads each client from its copy to service, some at a time."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         turns: TakeoverPriority,
         numbers: TakerNumbers,

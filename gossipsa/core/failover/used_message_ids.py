@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 from gossipsa.core.failover.client_context import ClientContext, IkeWindow, OutstandingRequests
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.effects import ActivateClient
 from gossipsa.core.model.sent_request import SentRequest
@@ -30,10 +30,10 @@ _TELLING_NS = 500_000_000
 """Our IKE daemon hears within that time which message IDs to leave out."""
 
 
-class UsedMessageIds(Part):
+class UsedMessageIds(FailoverComponent):
     """Keeps IKE daemon and owned clients in step after redirects."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.UNTAKEN, self.send)
 

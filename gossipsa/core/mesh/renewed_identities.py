@@ -23,7 +23,7 @@ from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import Value
-from gossipsa.wire.identity import IDENTITY_BYTES_MAX, Identity, IdentityError, decode_identity
+from gossipsa.wire.identity import IDENTITY_BYTES_MAX, IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.keyring import PEERS_MAX, Keyring
 
 IDENTITIES_MAX = 64
@@ -44,7 +44,7 @@ class PassIdentities(Value, frozen=True, tag=42):
     identities: Annotated[
         tuple[Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)], ...], Meta(max_length=IDENTITIES_MAX)
     ]
-    """Each element is an encoded `Identity`."""
+    """Each element is an encoded `MeshIdentity`."""
 
 
 class IdentitiesGiven(Input, frozen=True):
@@ -150,6 +150,6 @@ class RenewedIdentities:
         return is_news
 
 
-def _describe(identity: Identity) -> str:
+def _describe(identity: MeshIdentity) -> str:
     days = (identity.not_after_s - identity.not_before_s) // 86_400
     return f"serial {identity.serial.hex()}, valid for {plural(days, 'day')}"

@@ -15,7 +15,7 @@ ADDRESSES_MAX = 64
 TAKERS_MAX = 16
 
 
-class Reason(IntEnum):
+class HoldReason(IntEnum):
     """Why a gateway holds an address."""
 
     HOME = 1
@@ -34,7 +34,7 @@ class AddressClaim(Value, frozen=True):
     address: IpAddress
     epoch: Epoch
     """Decides between two holders: the higher epoch keeps the address."""
-    reason: Reason
+    reason: HoldReason
     held_s: U32
     """For how many seconds the sender has held the address."""
     takers: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)] = ()

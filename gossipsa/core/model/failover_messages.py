@@ -39,7 +39,7 @@ class Claim(Value, frozen=True, tag=6):
     claims: Annotated[tuple[ClientClaim, ...], ListLength]
 
 
-class Verdict(IntEnum):
+class ClaimVerdict(IntEnum):
     """Answer to the claim of one client."""
 
     GRANTED = 1
@@ -55,7 +55,7 @@ class ClaimAnswer(Value, frozen=True):
 
     client: SentClient
     claimed: Epoch
-    verdict: Verdict
+    verdict: ClaimVerdict
     known: Epoch
     """The highest epoch that the sender knows for the client."""
 

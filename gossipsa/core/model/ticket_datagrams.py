@@ -59,7 +59,7 @@ Edition = Annotated[bytes, Meta(max_length=EDITION_BYTES)]
 Ticket = Annotated[bytes, Meta(max_length=TICKET_BYTES_MAX)]
 
 
-class Fetch(Value, frozen=True):
+class FetchTicket(Value, frozen=True):
     """Client to the gateway that serves it: may I have a ticket?"""
 
     key: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
@@ -156,12 +156,12 @@ class Outcome(Value, frozen=True):
     """A `Result`; one that is unknown means that the ticket is of no use here."""
 
 
-SealedMessage = Fetch | Issued | Outdated
+SealedMessage = FetchTicket | Issued | Outdated
 ClearMessage = StandBy | BringTicket | Resume | Outcome
 
 _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
     # Of the numbers for private use.
-    200: Fetch,
+    200: FetchTicket,
     201: Issued,
     202: StandBy,
     203: BringTicket,
@@ -170,8 +170,8 @@ _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
     206: Outdated,
 }
 _NUMBERS = {kind: number for number, kind in _KINDS.items()}
-_FROM_CLIENT = frozenset({Fetch, StandBy, Resume})
-_SEALED = frozenset({Fetch, Issued, Outdated})
+_FROM_CLIENT = frozenset({FetchTicket, StandBy, Resume})
+_SEALED = frozenset({FetchTicket, Issued, Outdated})
 _DECODERS: dict[type, Decoder[SealedMessage | ClearMessage]] = {
     kind: Decoder(kind) for kind in _KINDS.values()
 }

@@ -36,7 +36,7 @@ class GiveTicketKey(Value, frozen=True, tag=91):
     """For how long the sender can decrypt tickets under this key."""
 
 
-class FoundClient(Value, frozen=True):
+class TicketClient(Value, frozen=True):
     """Describes a client so that a gateway that knows it under another client ID can recognise it."""
 
     version: RecordVersion
@@ -56,7 +56,7 @@ class TellOfFound(Value, frozen=True, tag=92):
 
     NEW_AT: ClassVar[int] = 2
 
-    clients: Annotated[tuple[FoundClient, ...], ListLength]
+    clients: Annotated[tuple[TicketClient, ...], ListLength]
 
 
 class AcknowledgeFound(Value, frozen=True, tag=93):

@@ -214,7 +214,7 @@ DOUBTS_PER_SECOND = 64
 """Rate limit for doubted verdicts, each of which causes a probe of the accused member."""
 
 
-class Claims:
+class MemberClaims:
     """Applies received updates about other members, after checking them against the table and their
     signatures."""
 

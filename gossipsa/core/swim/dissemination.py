@@ -1,7 +1,7 @@
 """Gossip: updates are piggybacked on outgoing packets, least often sent first, a limited number of times.
 
 This is the infection-style dissemination of SWIM (DSN 2002), section 4.1. `PiggybackQueue` holds the pending
-updates. `Outbox` collects the messages of one turn into a packet per receiver, and fills the remaining space
+updates. `GossipOutbox` collects the messages of one turn into a packet per receiver, and fills the remaining space
 with updates.
 """
 
@@ -221,7 +221,7 @@ class _Letter(msgspec.Struct):
     updates: list[Update] = msgspec.field(default_factory=list)
 
 
-class Outbox:
+class GossipOutbox:
     """Collects messages until the end of the turn."""
 
     def __init__(

@@ -231,7 +231,7 @@ def _endpoint(address: bytes, port: int) -> Endpoint:
     return Endpoint(ip_address(address), port)
 
 
-class Change(Enum):
+class MemberChange(Enum):
     """The kind of event that a state transition causes."""
 
     JOINED = "joined"
@@ -243,26 +243,26 @@ class Change(Enum):
 
 _ALIVE, _SUSPECT, _FAILED, _LEFT = MemberState
 
-TRANSITIONS: dict[tuple[MemberState | None, MemberState], tuple[Change, ...]] = {
-    (None, _ALIVE): (Change.JOINED,),
-    (None, _SUSPECT): (Change.JOINED, Change.SUSPECTED),
+TRANSITIONS: dict[tuple[MemberState | None, MemberState], tuple[MemberChange, ...]] = {
+    (None, _ALIVE): (MemberChange.JOINED,),
+    (None, _SUSPECT): (MemberChange.JOINED, MemberChange.SUSPECTED),
     (None, _FAILED): (),
     (None, _LEFT): (),
     (_ALIVE, _ALIVE): (),
-    (_ALIVE, _SUSPECT): (Change.SUSPECTED,),
-    (_ALIVE, _FAILED): (Change.FAILED,),
-    (_ALIVE, _LEFT): (Change.LEFT,),
-    (_SUSPECT, _ALIVE): (Change.REFUTED,),
+    (_ALIVE, _SUSPECT): (MemberChange.SUSPECTED,),
+    (_ALIVE, _FAILED): (MemberChange.FAILED,),
+    (_ALIVE, _LEFT): (MemberChange.LEFT,),
+    (_SUSPECT, _ALIVE): (MemberChange.REFUTED,),
     # The incarnation was raised in between: refuted, and suspected again.
-    (_SUSPECT, _SUSPECT): (Change.REFUTED, Change.SUSPECTED),
-    (_SUSPECT, _FAILED): (Change.FAILED,),
-    (_SUSPECT, _LEFT): (Change.LEFT,),
-    (_FAILED, _ALIVE): (Change.JOINED,),
-    (_FAILED, _SUSPECT): (Change.JOINED, Change.SUSPECTED),
+    (_SUSPECT, _SUSPECT): (MemberChange.REFUTED, MemberChange.SUSPECTED),
+    (_SUSPECT, _FAILED): (MemberChange.FAILED,),
+    (_SUSPECT, _LEFT): (MemberChange.LEFT,),
+    (_FAILED, _ALIVE): (MemberChange.JOINED,),
+    (_FAILED, _SUSPECT): (MemberChange.JOINED, MemberChange.SUSPECTED),
     (_FAILED, _FAILED): (),
-    (_FAILED, _LEFT): (Change.LEFT,),
-    (_LEFT, _ALIVE): (Change.JOINED,),
-    (_LEFT, _SUSPECT): (Change.JOINED, Change.SUSPECTED),
+    (_FAILED, _LEFT): (MemberChange.LEFT,),
+    (_LEFT, _ALIVE): (MemberChange.JOINED,),
+    (_LEFT, _SUSPECT): (MemberChange.JOINED, MemberChange.SUSPECTED),
     (_LEFT, _FAILED): (),
     (_LEFT, _LEFT): (),
 }
@@ -385,7 +385,7 @@ class Membership:
         if member.suspicion is None or not member.suspicion.confirm(testimony, now_ns=now_ns):
             return []
         self._accused.setdefault(testimony.witness, {})[name] = None
-        return [_event(Change.SUSPECTED, member)]
+        return [_event(MemberChange.SUSPECTED, member)]
 
     def expel(self, name: GatewayName) -> list[Event]:
         """Remove a member, and refuse updates about it until it is readmitted."""
@@ -395,7 +395,7 @@ class Membership:
         member = self._members.get(name)
         if member is None:
             return []
-        events = [_event(Change.FAILED, member)] if member.state.live else []
+        events = [_event(MemberChange.FAILED, member)] if member.state.live else []
         self._remove(name)
         self.disregard(name)
         return events
@@ -496,17 +496,17 @@ class Membership:
         return min(dead, key=lambda member: member.since_ns, default=None)
 
 
-def _event(change: Change, member: Member) -> Event:
+def _event(change: MemberChange, member: Member) -> Event:
     name, boot = member.name, member.boot
     match change:
-        case Change.JOINED:
+        case MemberChange.JOINED:
             return MemberJoined(name=name, boot=boot)
-        case Change.SUSPECTED:
+        case MemberChange.SUSPECTED:
             witnesses = 0 if member.suspicion is None else len(member.suspicion.witnesses)
             return MemberSuspected(name=name, boot=boot, witnesses=witnesses)
-        case Change.REFUTED:
+        case MemberChange.REFUTED:
             return MemberRefuted(name=name, boot=boot)
-        case Change.FAILED:
+        case MemberChange.FAILED:
             return MemberFailed(name=name, boot=boot)
-        case Change.LEFT:
+        case MemberChange.LEFT:
             return MemberLeft(name=name, boot=boot)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.swim.anti_entropy import AntiEntropy
-from gossipsa.core.swim.claims import Claims, Evidence, Verifier
+from gossipsa.core.swim.claims import Evidence, MemberClaims, Verifier
 from gossipsa.core.swim.coordinates import CoordinateMap
 from gossipsa.core.swim.credentials import Credentials
-from gossipsa.core.swim.dissemination import Outbox, PiggybackQueue
+from gossipsa.core.swim.dissemination import GossipOutbox, PiggybackQueue
 from gossipsa.core.swim.failure_detection import FailureDetector
 from gossipsa.core.swim.member import Membership
 from gossipsa.core.swim.outputs import Event
@@ -74,7 +74,7 @@ class Node:
         self.circle = Circle(name, site_of(name))
         self.watch = WatchList(settings, random)
         self.news = PiggybackQueue(settings)
-        self.outbox = Outbox(
+        self.outbox = GossipOutbox(
             boot,
             settings,
             stream_only=lambda name: not self.reachability.is_open(name, Transport.DATAGRAM),
@@ -91,7 +91,7 @@ class Node:
         self.prober = Prober(settings)
         self.ways = WayChecks(self)
         self.detector = FailureDetector(self)
-        self.claims = Claims(self)
+        self.claims = MemberClaims(self)
         self.refutation = Refutation(self)
         self.seeds = SeedCalls(settings)
         self.calls = ReconnectAttempts(self)

@@ -56,7 +56,7 @@ class Probe(msgspec.Struct, kw_only=True):
     """When to send the requesters a Nack if the target has not answered."""
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class ProbeAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """The result of matching an Ack to its ping."""
 
     rtt_ns: int
@@ -191,7 +191,7 @@ class Prober:
         *,
         now_ns: int,
         transport: Transport = Transport.DATAGRAM,
-    ) -> tuple[Answer | None, list[Post]]:
+    ) -> tuple[ProbeAnswer | None, list[Post]]:
         """Match an Ack to its ping and end the probe.
 
         Returns:
@@ -214,7 +214,7 @@ class Prober:
                 (requester, IndirectAck(sequence=theirs, boot=boot))
                 for requester, theirs in probe.requesters.items()
             ]
-        return Answer(rtt_ns=max(0, now_ns - asked.sent_ns), transport=transport, probe=probe), posts
+        return ProbeAnswer(rtt_ns=max(0, now_ns - asked.sent_ns), transport=transport, probe=probe), posts
 
     def relayed(self, relay: GatewayName, sequence: int) -> GatewayName | None:
         """Process an IndirectAck. Return the target that answered, or None if the report is ignored.

@@ -36,7 +36,7 @@ class Transport(Enum):
     STREAM = "stream"
 
 
-class Standing(Enum):
+class TransportStanding(Enum):
     """The state of one transport to one member."""
 
     OPEN = "open"
@@ -47,15 +47,15 @@ class Standing(Enum):
     """The latest pings were answered, but too few to reopen the path."""
 
 
-TRANSITIONS: Mapping[tuple[Standing, bool], tuple[Standing, Standing]] = {
-    (Standing.OPEN, True): (Standing.OPEN, Standing.OPEN),
-    (Standing.OPEN, False): (Standing.DOUBTED, Standing.CLOSED),
-    (Standing.DOUBTED, True): (Standing.OPEN, Standing.OPEN),
-    (Standing.DOUBTED, False): (Standing.DOUBTED, Standing.CLOSED),
-    (Standing.CLOSED, True): (Standing.RETURNING, Standing.OPEN),
-    (Standing.CLOSED, False): (Standing.CLOSED, Standing.CLOSED),
-    (Standing.RETURNING, True): (Standing.RETURNING, Standing.OPEN),
-    (Standing.RETURNING, False): (Standing.CLOSED, Standing.CLOSED),
+TRANSITIONS: Mapping[tuple[TransportStanding, bool], tuple[TransportStanding, TransportStanding]] = {
+    (TransportStanding.OPEN, True): (TransportStanding.OPEN, TransportStanding.OPEN),
+    (TransportStanding.OPEN, False): (TransportStanding.DOUBTED, TransportStanding.CLOSED),
+    (TransportStanding.DOUBTED, True): (TransportStanding.OPEN, TransportStanding.OPEN),
+    (TransportStanding.DOUBTED, False): (TransportStanding.DOUBTED, TransportStanding.CLOSED),
+    (TransportStanding.CLOSED, True): (TransportStanding.RETURNING, TransportStanding.OPEN),
+    (TransportStanding.CLOSED, False): (TransportStanding.CLOSED, TransportStanding.CLOSED),
+    (TransportStanding.RETURNING, True): (TransportStanding.RETURNING, TransportStanding.OPEN),
+    (TransportStanding.RETURNING, False): (TransportStanding.CLOSED, TransportStanding.CLOSED),
 }
 """Maps (state, ping answered) to (next state, next state once the run of equal results is long enough)."""
 
@@ -69,7 +69,7 @@ RECENT_NS = 5 * SECOND_NS
 
 
 class _Trials(msgspec.Struct):
-    standing: Standing = Standing.OPEN
+    standing: TransportStanding = TransportStanding.OPEN
     run: int = 0
     """The number of consecutive pings with the same result."""
     answered: bool = True
@@ -78,7 +78,7 @@ class _Trials(msgspec.Struct):
     """The time of the first timeout since the path was last open."""
 
     def end(self, *, answered: bool, lapses_max: int, now_ns: int) -> None:
-        if self.standing is Standing.OPEN and not answered:
+        if self.standing is TransportStanding.OPEN and not answered:
             self.doubted_ns = now_ns
         self.run = self.run + 1 if answered is self.answered else 1
         self.answered = answered
@@ -120,7 +120,10 @@ class Reachability:
         """Return False from when a transport closes until it has fully reopened."""
         if name not in self._troubled:
             return True
-        return self._ways[name].trials[transport].standing in (Standing.OPEN, Standing.DOUBTED)
+        return self._ways[name].trials[transport].standing in (
+            TransportStanding.OPEN,
+            TransportStanding.DOUBTED,
+        )
 
     def silent_ns(self, name: GatewayName, *, now_ns: int) -> int:
         """Return the time since the member's last datagram; very large if there was none."""
@@ -142,7 +145,7 @@ class Reachability:
             return
         ways = self._of(name)
         ways.trials[transport].end(answered=answered, lapses_max=LAPSES_TO_CLOSE[transport], now_ns=now_ns)
-        if all(trials.standing is Standing.OPEN for trials in ways.trials.values()):
+        if all(trials.standing is TransportStanding.OPEN for trials in ways.trials.values()):
             self._troubled.pop(name, None)
             if not ways.told:
                 return
@@ -161,8 +164,8 @@ class Reachability:
             for trials in self._ways[name].trials.values():
                 if not trials.answered:
                     trials.run = 0
-                if trials.standing is Standing.DOUBTED:
-                    trials.standing, trials.answered = Standing.OPEN, True
+                if trials.standing is TransportStanding.DOUBTED:
+                    trials.standing, trials.answered = TransportStanding.OPEN, True
 
     def take_checks(self, transport: Transport, count: int) -> list[GatewayName]:
         """Return up to `count` members whose path needs a test, in round-robin order."""
@@ -171,8 +174,8 @@ class Reachability:
             if len(taken) == count:
                 break
             trials = self._ways[name].trials[transport]
-            lapsed = trials.standing is Standing.DOUBTED and trials.run >= LAPSES_TO_CHECK[transport]
-            if lapsed or trials.standing in (Standing.CLOSED, Standing.RETURNING):
+            lapsed = trials.standing is TransportStanding.DOUBTED and trials.run >= LAPSES_TO_CHECK[transport]
+            if lapsed or trials.standing in (TransportStanding.CLOSED, TransportStanding.RETURNING):
                 self._troubled[name] = self._troubled.pop(name)
                 taken.append(name)
         return taken
@@ -198,14 +201,14 @@ class Reachability:
 
     def _closed(self, ways: _Ways, now_ns: int) -> frozenset[Way]:
         closed = set(ways.told)
-        if ways.trials[Transport.STREAM].standing is Standing.CLOSED:
+        if ways.trials[Transport.STREAM].standing is TransportStanding.CLOSED:
             closed.add(Way.STREAM)
-        elif ways.trials[Transport.STREAM].standing is not Standing.RETURNING:
+        elif ways.trials[Transport.STREAM].standing is not TransportStanding.RETURNING:
             closed.discard(Way.STREAM)
         datagrams = ways.trials[Transport.DATAGRAM]
-        if datagrams.standing is not Standing.RETURNING:
+        if datagrams.standing is not TransportStanding.RETURNING:
             closed -= {Way.DATAGRAMS_OUT, Way.DATAGRAMS_IN}
-        if datagrams.standing is Standing.CLOSED:
+        if datagrams.standing is TransportStanding.CLOSED:
             # At least one direction is blocked. Report both unless there is recent evidence for just one.
             since_ns = max(now_ns - RECENT_NS, datagrams.doubted_ns)
             out_open, in_open = ways.heard_us_ns >= since_ns, ways.heard_ns >= since_ns

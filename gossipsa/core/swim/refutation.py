@@ -182,7 +182,7 @@ RIVALS_MAX = 16
 """Maximum number of other instances of our name that are remembered."""
 
 
-class Answer(Enum):
+class RivalResponse(Enum):
     """The response to an update from another instance of our name that has a higher incarnation."""
 
     REPLACE = "replace"
@@ -211,17 +211,17 @@ class NameRivals:
         if self._began_ns is None:
             self._began_ns = now_ns
 
-    def answer(self, words: Update, *, now_ns: int) -> Answer:
+    def answer(self, words: Update, *, now_ns: int) -> RivalResponse:
         """Choose the response to another instance's verified update that supersedes ours."""
         if words.succeeds == self._boot:
             self.successor = words.boot
-            return Answer.YIELD
+            return RivalResponse.YIELD
         if words.boot in self._outbid:
-            return Answer.CLASH
+            return RivalResponse.CLASH
         if self._began_ns is None or now_ns - self._began_ns < YOUNG_NS:
-            return Answer.REPLACE
+            return RivalResponse.REPLACE
         _remember(self._outbid, words.boot)
-        return Answer.OUTBID
+        return RivalResponse.OUTBID
 
     def is_told(self, boot: BootId) -> bool:
         return boot in self._told
@@ -328,11 +328,11 @@ class Refutation:
         ):
             return
         answer = self._rivals.answer(words, now_ns=now_ns)
-        if answer in (Answer.CLASH, Answer.YIELD):
+        if answer in (RivalResponse.CLASH, RivalResponse.YIELD):
             self.tell_clash(words.boot)
-        if answer is Answer.YIELD:
+        if answer is RivalResponse.YIELD:
             self._yield_name(words.boot)
-        elif self._node.own.outbid(words, succeeding=answer is not Answer.OUTBID, now_ns=now_ns):
+        elif self._node.own.outbid(words, succeeding=answer is not RivalResponse.OUTBID, now_ns=now_ns):
             self._node.news.push(self._node.own.update())
             self._node.outbox.tell(sender, self._node.own.update())
 

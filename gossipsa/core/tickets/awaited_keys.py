@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import RekeyChild
 
 _FIRST_NS = 3_000_000_000
@@ -18,10 +18,10 @@ _LONGEST_NS = 60_000_000_000
 without end, so further reminders would only add to the load."""
 
 
-class AwaitedKeys(Part):
+class AwaitedKeys(FailoverComponent):
     """Repeats the request five times within 93 s, with pauses that double."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 

@@ -20,7 +20,7 @@ from gossipsa.core.model.ticket import SALT_BYTES, SEED_BYTES, TicketKey, body_o
 from gossipsa.core.model.ticket_datagrams import (
     EDITION_BYTES,
     NONCE_BYTES,
-    Fetch,
+    FetchTicket,
     Issued,
     Outdated,
     Place,
@@ -122,7 +122,7 @@ class TicketOffice:
         client, owned = case.client, case.owned
         key = _channel_key_of(owned, about.esp_spi)
         fetch = open_sealed(datagram, key=key) if key is not None else None
-        if key is None or not isinstance(fetch, Fetch):
+        if key is None or not isinstance(fetch, FetchTicket):
             return
         self._wanted_ns = now_ns
         self._choose(now_ns)
@@ -252,7 +252,7 @@ class TicketOffice:
         return tuple(sorted(chosen, key=able.index))
 
     def _issue(
-        self, owned: OwnedRecord, fetch: Fetch, *, version: int, now_ns: int
+        self, owned: OwnedRecord, fetch: FetchTicket, *, version: int, now_ns: int
     ) -> tuple[Issued, tuple[bytes, ...]]:
         """A ticket, or why there is none; and the names of the keys that it is sealed with."""
         owner = mark_of(self._me.gateway)

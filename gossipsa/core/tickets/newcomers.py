@@ -23,23 +23,23 @@ from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
-from gossipsa.core.failover.part import Part, Shared
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
-from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, FoundClient, TellOfFound
+from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, TellOfFound, TicketClient
 from gossipsa.core.replication.peer_index import peer_keys
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _REPEAT_NS = 1_000_000_000
 
 
-class Newcomers(Part):
+class Newcomers(FailoverComponent):
     """Tells of our own, and hears of those of others."""
 
     def __init__(
         self,
-        shared: Shared,
+        shared: FailoverDependencies,
         *,
         takeovers: Takeovers,
         announcer: Announcer,
@@ -156,7 +156,7 @@ class Newcomers(Part):
         clients = tuple(found.version.client for found in message.clients)
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
 
-    def _describe(self, clients: dict[ClientId, None]) -> tuple[FoundClient, ...]:
+    def _describe(self, clients: dict[ClientId, None]) -> tuple[TicketClient, ...]:
         """The first of them; those that are gone are left out for good."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
@@ -170,7 +170,7 @@ class Newcomers(Part):
                 # mark: site-without-networks-announced
                 self._bare[client] = None
             told.append(
-                FoundClient(
+                TicketClient(
                     version=RecordVersion.of(case.record),
                     ike_sa=state.ike_sa.spis,
                     next_message_id=state.ike_sa.message_id_initiator,
@@ -179,7 +179,7 @@ class Newcomers(Part):
             )
         return tuple(told)
 
-    def _give_way(self, sender: GatewayInstance, found: FoundClient, now_ns: int) -> None:
+    def _give_way(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
         """Perhaps the client has brought us a ticket that an earlier boot of that gateway wrote."""
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
@@ -188,7 +188,7 @@ class Newcomers(Part):
         # mark: ticket-copy-dropped
         self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
-    def _compare(self, sender: GatewayInstance, found: FoundClient, now_ns: int) -> None:
+    def _compare(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
         """Perhaps we have the client too."""
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)

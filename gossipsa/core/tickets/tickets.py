@@ -9,7 +9,7 @@ from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.ticket_datagrams import Fetch, Resume, StandBy, open_clear
+from gossipsa.core.model.ticket_datagrams import FetchTicket, Resume, StandBy, open_clear
 from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -74,7 +74,7 @@ class Tickets:
     def handle(self, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:
         """A helper said something. Returns the client whose record is new here, if there is one."""
         datagram = event.datagram
-        if datagram.kind is Fetch:
+        if datagram.kind is FetchTicket:
             self._office.hear(datagram, event.source, event.destination, now_ns=now_ns)
             return None
         match open_clear(datagram):

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
 from gossipsa.daemon.doctor.comparison import pool_bounds
-from gossipsa.daemon.doctor.firewall_rules import AddressMatch, Hook, Rule
+from gossipsa.daemon.doctor.firewall_rules import AddressMatch, FirewallHook, FirewallRule
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem
 from gossipsa.identifiers import IpAddress, IpNetwork
 
@@ -22,7 +22,7 @@ _OPAQUE = frozenset({"ipsec", "secpath", "--match-set", "--mark", "mark", "vmap"
 
 
 def check_firewall(
-    hooks: Iterable[Hook], gateways: Mapping[str, GatewayDigest], *, own: str
+    hooks: Iterable[FirewallHook], gateways: Mapping[str, GatewayDigest], *, own: str
 ) -> Iterator[Finding]:
     """Report, for each hook, the rules that the clients of other gateways would lack here."""
     pools = {
@@ -55,7 +55,7 @@ def check_firewall(
             )
 
 
-def _drops_by_default(hook: Hook, rules: Sequence[Rule]) -> bool:
+def _drops_by_default(hook: FirewallHook, rules: Sequence[FirewallRule]) -> bool:
     for rule in rules:
         is_catch_all = rule.chain == hook.chain and not rule.addresses and not rule.conditions
         if is_catch_all and rule.target in ("ACCEPT", *_DROPS):
@@ -63,7 +63,9 @@ def _drops_by_default(hook: Hook, rules: Sequence[Rule]) -> bool:
     return hook.has_drop_policy
 
 
-def _missing(hook: Hook, rules: Sequence[Rule], ours: Sequence[_Bounds], pool: _Bounds) -> Iterator[str]:
+def _missing(
+    hook: FirewallHook, rules: Sequence[FirewallRule], ours: Sequence[_Bounds], pool: _Bounds
+) -> Iterator[str]:
     """The rules that name one of our pools and have no counterpart for another pool, rewritten for it."""
     for rule in rules:
         if rule.target not in _SOURCE_NAT if hook.is_nat else rule.target in _DROPS | _NO_VERDICT:
@@ -75,10 +77,10 @@ def _missing(hook: Hook, rules: Sequence[Rule], ours: Sequence[_Bounds], pool: _
                 yield rule.text.replace(match.text, str(_network_around(pool)), 1)
 
 
-def _left_to_script(hook: Hook, rules: Sequence[Rule], pool: _Bounds) -> Iterator[str]:
+def _left_to_script(hook: FirewallHook, rules: Sequence[FirewallRule], pool: _Bounds) -> Iterator[str]:
     """The rules for a pool, if only an updown script opens the firewall. It does not run on failover."""
     anything = AddressMatch(text="", networks=None)
-    wanted = Rule(
+    wanted = FirewallRule(
         text="", chain=hook.chain, target="ACCEPT", addresses={"s": anything}, conditions=frozenset()
     )
     if any(_may_replace(other, wanted, "s", pool) for other in rules):
@@ -107,7 +109,7 @@ def _names(match: AddressMatch, pool: _Bounds) -> bool:
     )
 
 
-def _may_replace(other: Rule, rule: Rule, side: str, pool: _Bounds) -> bool:
+def _may_replace(other: FirewallRule, rule: FirewallRule, side: str, pool: _Bounds) -> bool:
     """True if `other` may do for the pool what `rule` does for ours. Errs on the side of True."""
     if other.target not in (_SOURCE_NAT if rule.target in _SOURCE_NAT else (rule.target, "ACCEPT")):
         return False
@@ -123,7 +125,7 @@ def _may_replace(other: Rule, rule: Rule, side: str, pool: _Bounds) -> bool:
     return other.conditions <= rule.conditions or _is_for_replies(other) or bool(other.conditions & _OPAQUE)
 
 
-def _is_for_replies(rule: Rule) -> bool:
+def _is_for_replies(rule: FirewallRule) -> bool:
     words = " ".join(rule.conditions).lower()
     return "established" in words and "new" not in words
 

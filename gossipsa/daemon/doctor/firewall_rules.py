@@ -33,7 +33,7 @@ class AddressMatch:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rule:
+class FirewallRule:
     """One rule."""
 
     text: str
@@ -48,7 +48,7 @@ class Rule:
 
 
 @dataclass(slots=True, kw_only=True)
-class Hook:
+class FirewallHook:
     """A base chain that filters forwarded packets or applies source NAT, with the chains of its table."""
 
     program: str
@@ -57,9 +57,9 @@ class Hook:
     is_nat: bool
     chain: str
     has_drop_policy: bool
-    table: list[Rule] = field(default_factory=list)
+    table: list[FirewallRule] = field(default_factory=list)
 
-    def rules(self) -> list[Rule]:
+    def rules(self) -> list[FirewallRule]:
         """The rules of the base chain, and of every chain that it can jump to."""
         reached = {self.chain}
         while more := {rule.target for rule in self.table if rule.chain in reached} - reached:
@@ -67,9 +67,9 @@ class Hook:
         return [rule for rule in self.table if rule.chain in reached]
 
 
-def list_firewall() -> tuple[list[Hook], list[str]]:
+def list_firewall() -> tuple[list[FirewallHook], list[str]]:
     """The hooks of legacy iptables and of nftables, and why any listing failed."""
-    hooks: list[Hook] = []
+    hooks: list[FirewallHook] = []
     failures: list[str] = []
     listed: set[str] = set()
     for name, version, family in (("iptables", 4, "ip"), ("ip6tables", 6, "ip6")):
@@ -87,12 +87,12 @@ def list_firewall() -> tuple[list[Hook], list[str]]:
     return hooks, failures
 
 
-def iptables_hooks(text: str, *, program: str, version: int) -> Iterator[Hook]:
+def iptables_hooks(text: str, *, program: str, version: int) -> Iterator[FirewallHook]:
     """The hooks in the output of iptables-save."""
     for table in re.split(r"^\*", text, flags=re.MULTILINE)[1:]:
         name = table.partition("\n")[0]
         if name in ("filter", "nat"):
-            yield Hook(
+            yield FirewallHook(
                 program=f"{program} -t {name}",
                 versions=(version,),
                 is_nat=name == "nat",
@@ -102,11 +102,11 @@ def iptables_hooks(text: str, *, program: str, version: int) -> Iterator[Hook]:
             )
 
 
-def nft_hooks(text: str) -> Iterator[Hook]:
+def nft_hooks(text: str) -> Iterator[FirewallHook]:
     """The hooks in the output of `nft list ruleset`."""
     for table in re.split(r"^table ", text, flags=re.MULTILINE)[1:]:
         name = table.partition(" {")[0]
-        rules: list[Rule] = []
+        rules: list[FirewallRule] = []
         hooks = []
         for chain, body in re.findall(
             r"^\tchain (\S+) \{[^\n]*\n(.*?)^\t\}", table, re.MULTILINE | re.DOTALL
@@ -116,7 +116,7 @@ def nft_hooks(text: str) -> Iterator[Hook]:
                     rules.append(_nft_rule(line, chain))
                 elif base := _NFT_HOOK.match(line):
                     hooks.append(
-                        Hook(
+                        FirewallHook(
                             program=f"nft {name}",
                             versions=_NFT_FAMILIES.get(name.partition(" ")[0], ()),
                             is_nat=base[1].startswith("nat"),
@@ -128,11 +128,11 @@ def nft_hooks(text: str) -> Iterator[Hook]:
         yield from hooks
 
 
-def _iptables_rule(line: str) -> Rule:
+def _iptables_rule(line: str) -> FirewallRule:
     chain, _, rest = _NOISE.sub("", line).removeprefix("-A ").partition(" ")
     target = _IPTABLES_TARGET.search(rest)
     rest = _IPTABLES_TARGET.sub("", rest)
-    return Rule(
+    return FirewallRule(
         text=line,
         chain=chain,
         target=target[1] if target else "",
@@ -144,11 +144,11 @@ def _iptables_rule(line: str) -> Rule:
     )
 
 
-def _nft_rule(line: str, chain: str) -> Rule:
+def _nft_rule(line: str, chain: str) -> FirewallRule:
     rest = _NOISE.sub("", line)
     verdict = _NFT_VERDICT.search(rest)
     rest = _NFT_VERDICT.sub("", rest)
-    return Rule(
+    return FirewallRule(
         text=line,
         chain=chain,
         target="" if verdict is None else verdict[2] or verdict[1].upper(),

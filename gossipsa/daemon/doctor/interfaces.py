@@ -12,7 +12,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, Refusal
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, encode_lookup
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
@@ -82,7 +82,7 @@ async def _without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]
     return frozenset(
         address
         for address, way in zip(addresses, ways, strict=True)
-        if isinstance(way, Refusal) and way.errno in _NO_ROUTE
+        if isinstance(way, NetlinkRefusal) and way.errno in _NO_ROUTE
     )
 
 

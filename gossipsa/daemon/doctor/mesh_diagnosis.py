@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
-from gossipsa.daemon.doctor.firewall_rules import Hook
+from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.daemon.health.summary import Health, assess, not_checked_reason
@@ -101,7 +101,7 @@ def diagnose_alone(own: Examination, why: Finding) -> Diagnosis:
 
 
 def diagnose_mesh(
-    own: Examination, reports: MeshReports, *, firewall: tuple[Sequence[Hook], Sequence[str]] | None
+    own: Examination, reports: MeshReports, *, firewall: tuple[Sequence[FirewallHook], Sequence[str]] | None
 ) -> Diagnosis:
     """The diagnosis of a mesh.
 

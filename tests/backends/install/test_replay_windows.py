@@ -9,7 +9,7 @@ import pytest
 from gossipsa.backends.install.replay_windows import close_windows
 from gossipsa.backends.kernel.backend import Answer, KernelSa, SaId, SetNumbers
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.memory_sad import InboundDrop, Opened
+from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.esp import EspKeys, seal_esp
 from gossipsa.ipsec.security_association import ClientState
@@ -52,9 +52,9 @@ class BusyClient:
 
     def send(self) -> None:
         self.sent += 1
-        assert isinstance(self.arrive(self.sent), Opened)
+        assert isinstance(self.arrive(self.sent), OpenedPacket)
 
-    def arrive(self, number: int) -> Opened | InboundDrop:
+    def arrive(self, number: int) -> OpenedPacket | InboundDrop:
         keys = EspKeys(
             encryption=self._sa.encryption,
             integrity=self._sa.integrity,
@@ -95,8 +95,8 @@ async def test_nothing_is_accepted_twice(arrivals: Sequence[int], between: int) 
     assert await close_windows(bench.backends, {client: [change]}) == {}
 
     replayed = [busy.arrive(number) for number in range(1, busy.sent + 1)]
-    assert [packet for packet in replayed if isinstance(packet, Opened)] == []
-    assert isinstance(busy.arrive(busy.sent + 1), Opened)
+    assert [packet for packet in replayed if isinstance(packet, OpenedPacket)] == []
+    assert isinstance(busy.arrive(busy.sent + 1), OpenedPacket)
 
 
 async def test_window_far_behind_is_left_alone() -> None:

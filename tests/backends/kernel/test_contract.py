@@ -13,7 +13,7 @@ from gossipsa.backends.kernel.backend import (
     ClientRoute,
     KernelSa,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetNumbers,
     SetPacketLimit,
@@ -48,7 +48,7 @@ async def outbound(rig: Rig, *, esn: bool = True, sent: int = 0) -> None:
     await rig.carry(sa)
 
 
-async def limit_events(rig: Rig, count: int) -> list[PacketLimitReached]:
+async def limit_events(rig: Rig, count: int) -> list[SaExpireEvent]:
     """Return so many limit events, which must be there soon, and no more."""
     channel = rig.kernel.limit_events()
     with trio.fail_after(5):
@@ -205,8 +205,8 @@ async def test_packet_limit_fences_the_sequence_number(exact_rig: Rig) -> None:
     sequences = [await exact_rig.send() for _ in range(7)]
     assert sequences == [LANE + 1, LANE + 2, LANE + 3, LANE + 4, None, None, None]
     assert await limit_events(exact_rig, 2) == [
-        PacketLimitReached(OUT, hard=False),
-        PacketLimitReached(OUT, hard=True),
+        SaExpireEvent(OUT, hard=False),
+        SaExpireEvent(OUT, hard=True),
     ]
     assert await find(exact_rig.kernel, OUT) is None
 
@@ -226,7 +226,7 @@ async def test_limit_below_the_count_ends_a_used_sa_at_once(exact_rig: Rig) -> N
     await outbound(exact_rig)
     assert await exact_rig.send() == 1
     await exact_rig.kernel.set_packet_limits([SetPacketLimit(id=OUT, soft=1, hard=1)])
-    assert await limit_events(exact_rig, 1) == [PacketLimitReached(OUT, hard=True)]
+    assert await limit_events(exact_rig, 1) == [SaExpireEvent(OUT, hard=True)]
     assert await find(exact_rig.kernel, OUT) is None
 
 
@@ -236,7 +236,7 @@ async def test_limit_at_the_count_lets_no_packet_of_a_fresh_sa_out(exact_rig: Ri
     # Not at once: the kernel looks at the limits of an SA that was used.
     assert await find(exact_rig.kernel, OUT) is not None
     assert await exact_rig.send() is None
-    assert await limit_events(exact_rig, 1) == [PacketLimitReached(OUT, hard=True)]
+    assert await limit_events(exact_rig, 1) == [SaExpireEvent(OUT, hard=True)]
     assert await find(exact_rig.kernel, OUT) is None
 
 

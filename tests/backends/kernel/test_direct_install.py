@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import (
-    ActivateClient,
+    ActivateIkeSa,
     ClientChanged,
     ClientDeleted,
     IkeDaemon,
@@ -20,7 +20,7 @@ from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.backends.kernel.memory_sad import MemorySad, Opened, Operation
+from gossipsa.backends.kernel.memory_sad import MemorySad, OpenedPacket, Operation
 from gossipsa.errors import CallerError, IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, IpsecMode
@@ -104,12 +104,12 @@ def test_both_ends_derive_the_same_sas(we_initiated: bool) -> None:
     assert up is not None
     assert up.destination == GATEWAY_END
     opened = gateway.open_inbound(up.packet, destination=GATEWAY_END.address)
-    assert isinstance(opened, Opened)
+    assert isinstance(opened, OpenedPacket)
     down = gateway.seal_outbound(INNER, b"down")
     assert down is not None
     assert down.destination == CLIENT_END
     opened = client.open_inbound(down.packet, destination=CLIENT_END.address)
-    assert isinstance(opened, Opened)
+    assert isinstance(opened, OpenedPacket)
     assert opened.payload == b"down"
 
 
@@ -157,8 +157,8 @@ async def test_imported_client_becomes_active_when_told() -> None:
         assert CLIENT not in daemon.active
         done, refused = await daemon.activate_clients(
             [
-                ActivateClient(client=CLIENT, message_id_initiator=3),
-                ActivateClient(client=OTHER, message_id_initiator=3),
+                ActivateIkeSa(client=CLIENT, message_id_initiator=3),
+                ActivateIkeSa(client=OTHER, message_id_initiator=3),
             ]
         )
         assert done is None

@@ -12,12 +12,12 @@ import trio
 from gossipsa.backends.kernel.backend import (
     IkeDatagram,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetPacketLimit,
 )
 from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
-from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from tests.backends.kernel.samples import INNER, gcm_sa, selector
@@ -55,7 +55,7 @@ class Client:
             data: bytes = await self.udp.recv(2000)
         return data
 
-    async def receive_esp(self) -> Opened | InboundDrop:
+    async def receive_esp(self) -> OpenedPacket | InboundDrop:
         return self.sad.open_inbound(await self.receive(), destination=CLIENT)
 
 
@@ -78,7 +78,7 @@ async def test_payload_comes_back_to_where_it_came_from() -> None:
                     client.sad.seal_outbound(IN, b"")
                 await client.send_esp(b"ping")
                 opened = await client.receive_esp()
-                assert isinstance(opened, Opened)
+                assert isinstance(opened, OpenedPacket)
                 assert opened.payload == b"ping"
 
 
@@ -115,7 +115,7 @@ async def test_blocked_client_gets_no_answer() -> None:
             await kernel.unblock_outbound([block])
             await client.send_esp(b"two")
             opened = await client.receive_esp()
-            assert isinstance(opened, Opened)
+            assert isinstance(opened, OpenedPacket)
             assert (opened.sequence, opened.payload) == (1, b"two")
 
 
@@ -128,7 +128,7 @@ async def test_limit_events_come_from_traffic() -> None:
                 await client.send_esp(b"ping")
             with trio.fail_after(5):
                 events = [await kernel.limit_events().receive() for _ in range(2)]
-        assert events == [PacketLimitReached(OUT, hard=False), PacketLimitReached(OUT, hard=True)]
+        assert events == [SaExpireEvent(OUT, hard=False), SaExpireEvent(OUT, hard=True)]
         assert [sa.id for sa in await kernel.sas()] == [IN]
 
 

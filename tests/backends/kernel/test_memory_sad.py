@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, Opened, Operation
+from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket, Operation
 from gossipsa.identifiers import Endpoint, Secret
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, cbc_sa, gcm_sa, selector
 
@@ -57,7 +57,7 @@ def test_payload_passes_from_client_to_gateway(payload: bytes, next_header: int)
     sealed = client().seal_outbound(IN, payload, next_header=next_header)
     assert sealed is not None
     opened = gateway().open_inbound(sealed.packet, destination=GATEWAY)
-    assert opened == Opened(IN, 1, next_header, payload)
+    assert opened == OpenedPacket(IN, 1, next_header, payload)
 
 
 def test_cbc_packets_pass_too() -> None:
@@ -68,12 +68,12 @@ def test_cbc_packets_pass_too() -> None:
         sealed = sender.seal_outbound(OUT, b"payload")
         assert sealed is not None
         opened = receiver.open_inbound(sealed.packet, destination=CLIENT)
-        assert opened == Opened(OUT, number, 59, b"payload")
+        assert opened == OpenedPacket(OUT, number, 59, b"payload")
 
 
 def test_replay_is_dropped() -> None:
     sad, packet = gateway(), packet_to_gateway(client())
-    assert isinstance(sad.open_inbound(packet, destination=GATEWAY), Opened)
+    assert isinstance(sad.open_inbound(packet, destination=GATEWAY), OpenedPacket)
     assert sad.open_inbound(packet, destination=GATEWAY) is InboundDrop.SEQUENCE_ERROR
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.backends.ike_daemon import ActivateClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa
 from gossipsa.backends.strongswan import address_pools
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.cli.host_setup.charon_plan import HA, Wanted, settings_text
@@ -163,7 +163,7 @@ async def test_restarted_charon_gets_the_reservations_before_a_takeover_opens_a_
         await gateway.start()
         await follower.until(lambda: len(follower.daemon_events) >= events + 2)
         assert await follower.charon.import_clients([copy]) == (None,)
-        activation = ActivateClient(client=copy.client, message_id_initiator=1)
+        activation = ActivateIkeSa(client=copy.client, message_id_initiator=1)
         assert await follower.charon.activate_clients([activation]) == (None,)
         await eventually(lambda: has_logged(gateway, "activated, now active"))
         assert f"reserved address {elsewhere}" in gateway.log.partition("activated, now active")[0]

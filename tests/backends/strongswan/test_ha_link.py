@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
-from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, Delivery, HaSender
+from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
 from gossipsa.backends.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
 from gossipsa.backends.strongswan.receive_queue import QueueState, ReceiveQueue
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -148,7 +148,7 @@ async def test_a_slow_reader_gets_everything(link: Link) -> None:
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read_slowly)
-        assert await link.sender.send(sent) is Delivery.READ
+        assert await link.sender.send(sent) is HaDelivery.READ
     assert received == sent
 
 
@@ -161,7 +161,7 @@ async def test_a_buffer_that_is_too_small_is_reported_as_loss(autojump_clock: tr
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read)
-        assert await link.sender.send([bytes(400)] * BURST_DATAGRAMS) is Delivery.LOST
+        assert await link.sender.send([bytes(400)] * BURST_DATAGRAMS) is HaDelivery.LOST
     link.close()
 
 
@@ -182,7 +182,7 @@ async def test_what_may_come_twice_is_repeated_until_it_is_read(
     sent = [number.to_bytes(400, "big") for number in range(BURST_DATAGRAMS)]
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read)
-        assert await link.sender.send_until_read(sent) is Delivery.READ
+        assert await link.sender.send_until_read(sent) is HaDelivery.READ
     assert received[-BURST_DATAGRAMS:] == sent
     assert len(received) > BURST_DATAGRAMS
     link.close()
@@ -209,10 +209,10 @@ async def test_without_sight_of_the_queue_nothing_is_promised(
     nobody = Endpoint(address=LOOPBACK, port=1)
     sender = HaSender(link.socket, ReceiveQueue(local=nobody, remote=link.local), timeout_ns=10**9)
     started = trio.current_time()
-    assert await sender.send([b"x"] * (2 * BURST_DATAGRAMS)) is Delivery.UNKNOWN
+    assert await sender.send([b"x"] * (2 * BURST_DATAGRAMS)) is HaDelivery.UNKNOWN
     assert trio.current_time() > started
     assert len(link.read_all()) == 2 * BURST_DATAGRAMS
 
 
 async def test_sending_nothing_succeeds(link: Link) -> None:
-    assert await link.sender.send([]) is Delivery.READ
+    assert await link.sender.send([]) is HaDelivery.READ

@@ -17,7 +17,7 @@ import trio
 import trio.testing
 
 from gossipsa.backends.ike_daemon import (
-    ActivateClient,
+    ActivateIkeSa,
     CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
@@ -258,7 +258,7 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         assert listed.state == "PASSIVE"
         assert [child.inbound_spi for child in listed.children] == [state.children[0].inbound_spi]
 
-        activation = ActivateClient(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+        activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
         (listed,) = await gateway.ike_sas()
         assert (listed.state, listed.remote) == ("ESTABLISHED", state.ike_sa.remote)
@@ -289,7 +289,7 @@ async def test_a_client_that_is_ahead_of_its_record_is_heard_once_its_request_is
         behind = msgspec.structs.replace(state.ike_sa, message_id_responder=next_id - 1)
         record = msgspec.structs.replace(state, ike_sas=(behind,))
         assert await follower.charon.import_clients([ImportClient(client=name, state=record)]) == (None,)
-        activation = ActivateClient(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+        activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
 
         await client.request("rekey", {"child": "c0"})
@@ -321,7 +321,7 @@ async def test_a_client_whose_answer_was_lost_with_its_former_gateway_gets_one(
         answered = msgspec.structs.replace(state.ike_sa, message_id_responder=next_id + 1)
         record = msgspec.structs.replace(state, ike_sas=(answered,))
         assert await follower.charon.import_clients([ImportClient(client=name, state=record)]) == (None,)
-        activation = ActivateClient(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+        activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
 
         await client.request("rekey", {"child": "c0"})
@@ -352,7 +352,7 @@ async def test_generations_are_imported_even_if_charons_queue_cannot_be_seen(
         nobody = Endpoint(address=IPv4Address("127.0.0.1"), port=1)
         follower.charon._follower.sender._queue = ReceiveQueue(local=nobody, remote=nobody)
         assert await follower.charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
-        activation = ActivateClient(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+        activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
         await follower.charon.rekey_child(name, state.children[0])
         await follower.until(lambda: follower.state.children[-1].ike_spis == state.ike_sa.spis)
@@ -384,7 +384,7 @@ async def test_only_the_clients_chosen_are_activated(gateway: RealCharon, client
         await follower.charon.import_clients(clients)
         chosen = clients[10:20]
         for _ in range(2):
-            activations = [ActivateClient(client=each.client, message_id_initiator=7) for each in chosen]
+            activations = [ActivateIkeSa(client=each.client, message_id_initiator=7) for each in chosen]
             assert await follower.charon.activate_clients(activations) == (None,) * 10
         found = {sa.spis: sa for sa in await gateway.ike_sas()}
         assert found[state.ike_sa.spis].state == "ESTABLISHED"
@@ -401,7 +401,7 @@ async def test_a_client_that_is_served_gets_a_message_id_and_no_segment_is_switc
     async with beside(gateway) as follower:
         await connect(client, 0)
         name, state = await follower.only_client()
-        activation = ActivateClient(client=name, message_id_initiator=9)
+        activation = ActivateIkeSa(client=name, message_id_initiator=9)
         assert await follower.charon.activate_clients([activation]) == (None,)
         await follower.charon.rekey_child(name, state.children[0])
         # Its client does not answer: it has not heard the requests before.
@@ -471,7 +471,7 @@ async def test_who_connects_while_others_are_activated_is_left_alone(
             return list((await sa_states(gateway)).values()).count("CONNECTING") == len(addresses)
 
         await eventually(all_are_connecting)
-        activations = [ActivateClient(client=each.client, message_id_initiator=7) for each in imported]
+        activations = [ActivateIkeSa(client=each.client, message_id_initiator=7) for each in imported]
         assert await follower.charon.activate_clients(activations) == (None,) * 60
         assert await all_are_connecting()
         assert list((await sa_states(gateway)).values()).count("ESTABLISHED") == 61
@@ -676,7 +676,7 @@ async def test_keys_of_additional_key_exchanges_are_those_that_charon_has(
         ((name, state),) = follower.states.items()
         assert await follower.charon.forget_clients([name]) == (None,)
         assert await follower.charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
-        activation = ActivateClient(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+        activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
         await client.request("rekey", {"ike": "c0"})
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
@@ -808,7 +808,7 @@ async def test_without_charon_every_request_is_refused(gateway: RealCharon, clie
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
         charon = follower.charon
         (imported,) = await charon.import_clients([ImportClient(client=name, state=state)])
-        (activated,) = await charon.activate_clients([ActivateClient(client=name, message_id_initiator=1)])
+        (activated,) = await charon.activate_clients([ActivateIkeSa(client=name, message_id_initiator=1)])
         assert isinstance(imported, CharonUnavailableError)
         assert isinstance(activated, CharonRefusedError | CharonUnavailableError)
         assert await charon.adopt_clients([ImportClient(client=name, state=state)]) == ()
@@ -841,7 +841,7 @@ async def test_more_segments_than_configured_are_noticed(gateway: RealCharon, cl
         await trio.testing.wait_all_tasks_blocked()
         clients = copies(state, 2)
         await follower.charon.import_clients(clients)
-        activation = ActivateClient(client=clients[0].client, message_id_initiator=1)
+        activation = ActivateIkeSa(client=clients[0].client, message_id_initiator=1)
         assert await follower.charon.activate_clients([activation]) == (None,)
         found = await sa_states(gateway)
         assert found[clients[0].state.ike_sa.spis] == "ESTABLISHED"

@@ -14,8 +14,8 @@ from gossipsa.core.model.failover_messages import (
     CeilingClaim,
     Claim,
     ClaimAnswer,
+    ClaimVerdict,
     ClientClaim,
-    Verdict,
 )
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordCopy, RecordVersion
@@ -127,7 +127,7 @@ def _claim_all(records: Sequence[ClientRecord]) -> float:
         )
         pipe.pass_on(Claim(owner=_OWNER.gateway, claims=claims), claim)
         answers = tuple(
-            ClaimAnswer(client=record.client, claimed=epoch, verdict=Verdict.GRANTED, known=epoch)
+            ClaimAnswer(client=record.client, claimed=epoch, verdict=ClaimVerdict.GRANTED, known=epoch)
             for record in part
         )
         pipe.pass_on(AnswerClaims(answers=answers), answer)

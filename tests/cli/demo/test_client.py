@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.direct_install import client_sas
-from gossipsa.backends.kernel.memory_sad import MemorySad, Opened
+from gossipsa.backends.kernel.memory_sad import MemorySad, OpenedPacket
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import ESP_SUITES, invent_client
 from gossipsa.cli.demo.inner_packet import build_inner_packet, inner_header, number_in
@@ -47,7 +47,7 @@ class Pair:
 
     def answer_esp(self, packet: bytes) -> bytes:
         opened = self.sad.open_inbound(packet, destination=ALPHA.address, source=HOME)
-        assert isinstance(opened, Opened)
+        assert isinstance(opened, OpenedPacket)
         reverse = self.sad.reverse_of(opened.id)
         assert reverse is not None
         answer = self.sad.seal_outbound(reverse, opened.payload, next_header=opened.next_header)

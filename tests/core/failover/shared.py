@@ -7,7 +7,7 @@ from random import Random
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
-from gossipsa.core.failover.part import Shared
+from gossipsa.core.failover.part import FailoverDependencies
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings
@@ -27,14 +27,14 @@ def make_shared(
     own: tuple[IpAddress, ...] = (),
     replicator: Replicator | None = None,
     outbox: Outbox | None = None,
-) -> Shared:
+) -> FailoverDependencies:
     """`own`: where the IKE daemon listens."""
     settings = GatewaySettings(ike_addresses=own or (GATEWAY.address,), mesh_endpoint=GATEWAY, swim=LAN)
     ledger = LaneLedger()
     if replicator is None:
         replicator = Replicator(me=me, settings=ReplicationSettings(), ledger=ledger)
     outbox = Outbox() if outbox is None else outbox
-    return Shared(
+    return FailoverDependencies(
         me=me,
         settings=settings,
         peers=peers,

@@ -9,8 +9,8 @@ from gossipsa.core.failover import client_contexts as module
 from gossipsa.core.failover.client_context import (
     Attempt,
     ClientContext,
+    ClientHandover,
     ForeignRedirect,
-    Handover,
     Installed,
     OwnershipEvidence,
 )
@@ -63,7 +63,7 @@ class CasesMachine(RuleBasedStateMachine):
     def begin_move(self, client, event):
         case = self.cases.open(client)
         if case.state is State.OURS:
-            self.cases.begin_move(case, Handover(RIVAL.holder), event, now_ns=0)
+            self.cases.begin_move(case, ClientHandover(RIVAL.holder), event, now_ns=0)
             self.cases.wait(case, until_ns=1)
 
     @rule(

@@ -6,7 +6,7 @@ from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
-from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, Verdict
+from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, ClaimVerdict
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive
@@ -28,7 +28,7 @@ def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch
     claims.hear_claim(BUSY, Claim(owner=OTHER, claims=()), now_ns=0)
     cases.deadlines.tick(now_ns=SECOND)
     assert case.state is State.CLAIMING
-    granted = ClaimAnswer(client=CLIENT, claimed=epoch, verdict=Verdict.GRANTED, known=epoch)
+    granted = ClaimAnswer(client=CLIENT, claimed=epoch, verdict=ClaimVerdict.GRANTED, known=epoch)
     claims.hear_answers(BUSY, AnswerClaims(answers=(granted,)), now_ns=SECOND)
     cases.deadlines.tick(now_ns=2 * SECOND)
     assert case.state is State.QUEUED

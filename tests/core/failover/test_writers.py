@@ -13,7 +13,7 @@ import pytest
 import gossipsa
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import ClientContexts
-from gossipsa.core.failover.part import Part
+from gossipsa.core.failover.part import FailoverComponent
 from gossipsa.core.parts import Parts
 
 ROOT = Path(gossipsa.__file__).parent
@@ -27,7 +27,10 @@ FIELDS = {
     for field in kind.__struct_fields__
 }
 WAYS_TO_A_CASE = re.compile(
-    "|".join(rf"from {kind.__module__} import" for kind in (ClientContext, ClientContexts, Part, Parts))
+    "|".join(
+        rf"from {kind.__module__} import"
+        for kind in (ClientContext, ClientContexts, FailoverComponent, Parts)
+    )
 )
 """A module can get hold of a case only if it imports from one of these."""
 OTHER_OBJECTS = {"self", "redirect", "owned", "probe", "home"}

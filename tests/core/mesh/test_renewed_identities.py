@@ -9,7 +9,7 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import Identity
+from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.keyring import Keyring
 from tests.authorities import AUTHORITY, DAY_S, NOW_S, STRANGER, TRUST, identity_of, keys_of
 
@@ -26,7 +26,7 @@ class Side:
         self.outbox = Outbox()
         self.renewed = RenewedIdentities(keyring=self.keyring, random=random.Random(1), outbox=self.outbox)
 
-    def hear(self, *identities: Identity, sender: GatewayName | None = B) -> list[bytes]:
+    def hear(self, *identities: MeshIdentity, sender: GatewayName | None = B) -> list[bytes]:
         """Returns what is to be kept from then on."""
         self.outbox.effects.clear()
         self.renewed.take(tuple(map(encode, identities)), sender=sender, now_ns=0)
@@ -34,7 +34,7 @@ class Side:
         return list(kept[-1].identities) if kept else []
 
 
-def later(name: str, **changes: object) -> Identity:
+def later(name: str, **changes: object) -> MeshIdentity:
     return identity_of(name, not_before_s=NOW_S, not_after_s=NOW_S + 2 * YEAR_S, **changes)  # type: ignore[arg-type]
 
 

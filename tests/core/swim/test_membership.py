@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.core.swim.claims import words_of
-from gossipsa.core.swim.member import TRANSITIONS, Change, Membership, Ruling, claim_key
+from gossipsa.core.swim.member import TRANSITIONS, MemberChange, Membership, Ruling, claim_key
 from gossipsa.core.swim.messages import MemberState, Update
 from gossipsa.core.swim.outputs import (
     MemberFailed,
@@ -87,11 +87,11 @@ def test_members_are_filed_under_their_state(claims: list[Update]) -> None:
 @pytest.mark.parametrize(("old", "new"), list(product([None, *MemberState], MemberState)))
 def test_every_transition_tells_what_the_table_says(old: MemberState | None, new: MemberState) -> None:
     kinds = {
-        Change.JOINED: MemberJoined,
-        Change.SUSPECTED: MemberSuspected,
-        Change.REFUTED: MemberRefuted,
-        Change.FAILED: MemberFailed,
-        Change.LEFT: MemberLeft,
+        MemberChange.JOINED: MemberJoined,
+        MemberChange.SUSPECTED: MemberSuspected,
+        MemberChange.REFUTED: MemberRefuted,
+        MemberChange.FAILED: MemberFailed,
+        MemberChange.LEFT: MemberLeft,
     }
     table = Membership(LAN) if old is None else table_with(claim(old, complete=True))
     events = table.accept(claim(new, incarnation=1, complete=True), now_ns=0)

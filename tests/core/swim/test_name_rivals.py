@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from gossipsa.core.swim.member import claim_key
 from gossipsa.core.swim.messages import Update
-from gossipsa.core.swim.refutation import RIVALS_MAX, YOUNG_NS, Answer, NameRivals, OwnClaim
+from gossipsa.core.swim.refutation import RIVALS_MAX, YOUNG_NS, NameRivals, OwnClaim, RivalResponse
 from gossipsa.identifiers import BootId
 from sim.mesh.credentials import MemberCredentials
 from tests.core.swim.claims import BOOT, ENDPOINT, NEW_BOOT, US, claim
@@ -22,19 +22,19 @@ def rival_words(incarnation: int = 1, succeeds: bytes = b"") -> Update:
 
 
 def test_young_boot_replaces_whom_it_hears_of() -> None:
-    assert rivals().answer(rival_words(), now_ns=0) is Answer.REPLACE
+    assert rivals().answer(rival_words(), now_ns=0) is RivalResponse.REPLACE
 
 
 def test_older_boot_speaks_above_another_once_and_then_knows_that_it_lives() -> None:
     old = rivals(age_ns=YOUNG_NS)
     answers = [old.answer(rival_words(incarnation), now_ns=0) for incarnation in (1, 2, 3)]
-    assert answers == [Answer.OUTBID, Answer.CLASH, Answer.CLASH]
+    assert answers == [RivalResponse.OUTBID, RivalResponse.CLASH, RivalResponse.CLASH]
 
 
 def test_replaced_boot_yields() -> None:
     for age_ns in (0, YOUNG_NS):
         replaced = rivals(age_ns)
-        assert replaced.answer(rival_words(succeeds=BOOT), now_ns=0) is Answer.YIELD
+        assert replaced.answer(rival_words(succeeds=BOOT), now_ns=0) is RivalResponse.YIELD
         assert replaced.successor == NEW_BOOT
 
 
@@ -71,8 +71,8 @@ class Host:
         if self.silent or words.boot == self.boot or claim_key(words) <= claim_key(self.own.update()):
             return
         answer = self.rivals.answer(words, now_ns=now_ns)
-        if answer is not Answer.YIELD:
-            self.own.outbid(words, succeeding=answer is not Answer.OUTBID, now_ns=now_ns)
+        if answer is not RivalResponse.YIELD:
+            self.own.outbid(words, succeeding=answer is not RivalResponse.OUTBID, now_ns=now_ns)
             self.changes += 1
 
 

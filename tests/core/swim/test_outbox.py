@@ -6,7 +6,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.swim.dissemination import MESSAGE_BYTES_MAX, Outbox
+from gossipsa.core.swim.dissemination import MESSAGE_BYTES_MAX, GossipOutbox
 from gossipsa.core.swim.messages import (
     MESSAGES_MAX,
     Fetch,
@@ -38,12 +38,12 @@ def no_news(name: GatewayName, bytes_max: int) -> tuple[Update, ...]:
     return ()
 
 
-def drain(outbox: Outbox) -> list[Send]:
+def drain(outbox: GossipOutbox) -> list[Send]:
     return outbox.drain(accusation=no_accusation, news=no_news)
 
 
 def test_all_messages_of_a_turn_to_one_member_share_a_packet() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.post(THEM, Ping(sequence=1))
     outbox.post(US, Ping(sequence=2))
     outbox.post(THEM, Ping(sequence=3))
@@ -60,7 +60,7 @@ def test_all_messages_of_a_turn_to_one_member_share_a_packet() -> None:
 
 
 def test_the_accused_hears_of_it_first() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.open(THEM)
     accusation = claim(MemberState.SUSPECT)
     news = claim(member=OTHERS[0])
@@ -72,7 +72,7 @@ def test_the_accused_hears_of_it_first() -> None:
 
 
 def test_trial_of_a_stream_tells_all_that_a_datagram_would() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.post(THEM, StreamPing(sequence=1))
     outbox.post(THEM, Ping(sequence=2))
     outbox.tell(THEM, claim())
@@ -87,7 +87,7 @@ def test_trial_of_a_stream_tells_all_that_a_datagram_would() -> None:
 
 
 def test_nothing_but_trials_of_datagrams_is_sent_where_datagrams_do_not_pass() -> None:
-    outbox = Outbox(BOOT, LAN, stream_only=lambda name: name == THEM)
+    outbox = GossipOutbox(BOOT, LAN, stream_only=lambda name: name == THEM)
     news = claim(member=OTHERS[0])
     for message in (Ping(sequence=1), Nack(sequence=2), StreamPing(sequence=3)):
         outbox.post(THEM, message)
@@ -103,14 +103,14 @@ def test_nothing_but_trials_of_datagrams_is_sent_where_datagrams_do_not_pass() -
 
 
 def test_packet_without_anything_to_say_is_not_sent() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.open(THEM)
     assert drain(outbox) == []
 
 
 @given(st.lists(short_messages, max_size=20), st.integers(1, 20), st.lists(updates, max_size=5, unique=True))
 def test_datagrams_stay_within_their_bound(posted: list[Message], times: int, told: list[Update]) -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     posted = posted * times
     for message in posted:
         outbox.post(THEM, message)
@@ -134,7 +134,7 @@ def test_datagrams_stay_within_their_bound(posted: list[Message], times: int, to
 
 @given(st.lists(updates, max_size=40), st.sampled_from([1, 4, 64]))
 def test_full_state_goes_in_parts_or_over_a_stream(state: list[Update], datagrams_max: int) -> None:
-    outbox = Outbox(BOOT, replace(LAN, state_datagrams_max=datagrams_max))
+    outbox = GossipOutbox(BOOT, replace(LAN, state_datagrams_max=datagrams_max))
     outbox.reply_state(THEM, 5, state)
     outbox.send_claims(US, state)
     sends = drain(outbox)
@@ -153,7 +153,7 @@ def test_full_state_goes_in_parts_or_over_a_stream(state: list[Update], datagram
 
 
 def test_long_message_goes_in_a_packet_of_its_own_or_over_a_stream() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.post(THEM, Ping(sequence=1))
     for tags in (100, 1_000):
         outbox.send_apart(THEM, Fetch(tags=tuple(range(1 << 40, (1 << 40) + tags))))
@@ -163,7 +163,7 @@ def test_long_message_goes_in_a_packet_of_its_own_or_over_a_stream() -> None:
 
 
 def test_newcomer_says_who_it_is_and_no_more() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.request_state(THEM, 6, claim(member=US))
     [send] = drain(outbox)
     assert send.packet.messages == (StateRequest(sequence=6),)
@@ -171,7 +171,7 @@ def test_newcomer_says_who_it_is_and_no_more() -> None:
 
 
 def test_state_that_fits_a_datagram_needs_no_stream() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     outbox.reply_state(THEM, 1, [claim(member=name) for name in OTHERS])
     assert [send.bulk for send in drain(outbox)] == [False]
     outbox.reply_state(THEM, 1, [claim(metadata=bytes(288))] * 100)
@@ -179,7 +179,7 @@ def test_state_that_fits_a_datagram_needs_no_stream() -> None:
 
 
 def test_news_make_no_probe_too_long_for_a_narrow_path() -> None:
-    outbox = Outbox(BOOT, LAN)
+    outbox = GossipOutbox(BOOT, LAN)
     rooms = {}
 
     def news(to: GatewayName, bytes_max: int) -> tuple[Update, ...]:

@@ -14,8 +14,8 @@ from gossipsa.core.swim.reachability import (
     RECENT_NS,
     TRANSITIONS,
     Reachability,
-    Standing,
     Transport,
+    TransportStanding,
     Way,
 )
 from gossipsa.core.swim.settings import MILLISECOND_NS, SECOND_NS
@@ -41,14 +41,16 @@ def answer(ways: Reachability, transport: Transport, count: int) -> None:
 
 
 def test_every_standing_knows_every_outcome() -> None:
-    assert set(TRANSITIONS) == {(standing, answered) for standing in Standing for answered in (True, False)}
+    assert set(TRANSITIONS) == {
+        (standing, answered) for standing in TransportStanding for answered in (True, False)
+    }
 
 
 def test_one_trial_neither_closes_nor_opens() -> None:
-    closing = (Standing.OPEN, Standing.DOUBTED)
-    assert all(TRANSITIONS[(standing, False)][0] is Standing.DOUBTED for standing in closing)
-    opening = (Standing.CLOSED, Standing.RETURNING)
-    assert all(TRANSITIONS[(standing, True)][0] is Standing.RETURNING for standing in opening)
+    closing = (TransportStanding.OPEN, TransportStanding.DOUBTED)
+    assert all(TRANSITIONS[(standing, False)][0] is TransportStanding.DOUBTED for standing in closing)
+    opening = (TransportStanding.CLOSED, TransportStanding.RETURNING)
+    assert all(TRANSITIONS[(standing, True)][0] is TransportStanding.RETURNING for standing in opening)
 
 
 @pytest.mark.parametrize("transport", Transport)

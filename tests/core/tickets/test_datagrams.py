@@ -10,7 +10,7 @@ from gossipsa.core.model.ticket_datagrams import (
     TICKET_BYTES_MAX,
     BringTicket,
     ClearMessage,
-    Fetch,
+    FetchTicket,
     Issued,
     Outcome,
     Outdated,
@@ -41,7 +41,7 @@ HERE, THERE = mark_of(GatewayName("one")), mark_of(GatewayName("two"))
 HELPER = SigningKey.from_seed(b"h" * 32)
 ASKED = BringTicket(gateway=THERE, cookie=b"c" * 16)
 SEALED: tuple[SealedMessage, ...] = (
-    Fetch(key=HELPER.public, edition=b"edition1"),
+    FetchTicket(key=HELPER.public, edition=b"edition1"),
     Issued(
         owner=HERE,
         edition=b"edition2",

@@ -10,7 +10,7 @@ from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import ClientChanged
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import (
-    Fetch,
+    FetchTicket,
     Issued,
     channel_key,
     mark_of,
@@ -55,7 +55,7 @@ def ask(
 ) -> Issued | None:
     """What a gateway answers."""
     about = PinholeKeepalive(spis, STATE.children[0].inbound_spi)
-    data = seal(about, Fetch(key=HELPER, edition=edition), key=key or key_of(STATE), nonce=bytes(24))
+    data = seal(about, FetchTicket(key=HELPER, edition=edition), key=key or key_of(STATE), nonce=bytes(24))
     datagram = peek_datagram(data)
     assert datagram is not None
     here = Endpoint(IPv4Address("10.0.0.1"), 4500)

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from gossipsa.core.model.effects import Report
-from gossipsa.core.outages import COURSES_MAX, TAKEOVERS_MAX, Takeovers
+from gossipsa.core.outages import COURSES_MAX, TAKEOVERS_MAX, TakeoverHistory
 from gossipsa.identifiers import ClientId, GatewayName
 
 SECOND = 1_000_000_000
 HERE, DEAD = GatewayName("here"), GatewayName("dead")
 
 
-def note(takeovers: Takeovers, event: str, at_s: float, *, client=None, takeover="dead-1", gateway=DEAD):
+def note(
+    takeovers: TakeoverHistory, event: str, at_s: float, *, client=None, takeover="dead-1", gateway=DEAD
+):
     named = None if client is None else ClientId(client.to_bytes(16, "big"))
     report = Report(event=event, gateway=gateway, client=named)
     takeovers.note(report, takeover=takeover, now_ns=int(at_s * SECOND))
 
 
 def test_course_of_each_client_is_told():
-    takeovers = Takeovers(HERE)
+    takeovers = TakeoverHistory(HERE)
     note(takeovers, "gateway-suspected", 1)
     assert takeovers.accounts(now_ns=2 * SECOND) == (), "it may live"
     note(takeovers, "gateway-failed", 2)
@@ -40,7 +42,7 @@ def test_course_of_each_client_is_told():
 
 
 def test_memory_is_bounded_and_suspicions_go_first():
-    takeovers = Takeovers(HERE)
+    takeovers = TakeoverHistory(HERE)
     note(takeovers, "gateway-failed", 0)
     for number in range(COURSES_MAX + 5):
         note(takeovers, "redirect-sent", 1, client=number)

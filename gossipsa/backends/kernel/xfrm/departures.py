@@ -17,7 +17,7 @@ import trio
 from gossipsa.backends.kernel.backend import Answer, ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guards import LAST_PRIORITY
-from gossipsa.backends.kernel.xfrm.netlink import Refusal
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.policies import (
     GUARD_USER,
     PolicyRecord,
@@ -62,7 +62,7 @@ class Departures:
         towards = dict.fromkeys(route.towards for route in routes)
         ways = await self._route.ask([encode_lookup(address) for address in towards], decode_next_hop)
         to_client = {
-            address: 0 if isinstance(way, Refusal) else way.interface_index
+            address: 0 if isinstance(way, NetlinkRefusal) else way.interface_index
             for address, way in zip(towards, ways, strict=True)
         }
         networks = [network_of(route.destination) for route in routes]
@@ -72,7 +72,9 @@ class Departures:
         )
         messages = []
         for route, network, default in zip(routes, networks, defaults, strict=True):
-            interfaces = {to_client[route.towards], 0 if isinstance(default, Refusal) else default} - {0}
+            interfaces = {to_client[route.towards], 0 if isinstance(default, NetlinkRefusal) else default} - {
+                0
+            }
             selectors = [
                 selector._replace(interface_index=interface)
                 for interface in sorted(interfaces)

@@ -8,7 +8,7 @@ from typing import Self
 
 import trio
 
-from gossipsa.backends.kernel.backend import PacketLimitReached, SaId
+from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkFormatError, split_messages
 from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
@@ -18,9 +18,9 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     IPPROTO_ESP,
     XFRM_INF,
     Group,
-    MessageType,
     UserSaInfo,
     UserSaInfoField,
+    XfrmMessageType,
 )
 from gossipsa.errors import KernelError
 
@@ -28,7 +28,7 @@ _HARD_OFFSET = UserSaInfoField.layout.size
 
 
 class ExpiryMonitor:
-    """Turns EXPIRE messages into `PacketLimitReached` events.
+    """Turns EXPIRE messages into `SaExpireEvent` events.
 
     If the socket overflows, the monitor lists all SAs and reports every soft limit that has been reached,
     possibly a second time. An SA that was deleted at its hard limit meanwhile is not reported. Callers find
@@ -42,7 +42,7 @@ class ExpiryMonitor:
     def __init__(
         self,
         associations: SecurityAssociations,
-        limits: trio.MemorySendChannel[PacketLimitReached],
+        limits: trio.MemorySendChannel[SaExpireEvent],
         counters: XfrmCounters,
         *,
         buffer_bytes: int,
@@ -58,7 +58,7 @@ class ExpiryMonitor:
             try:
                 buffer = await self._socket.receive()
                 for message in split_messages(buffer):
-                    if message.type == MessageType.EXPIRE:
+                    if message.type == XfrmMessageType.EXPIRE:
                         self._announce(decode_expire(buffer, message.start, message.end))
             except NetlinkFormatError:
                 self._counters.malformed_events += 1
@@ -84,9 +84,9 @@ class ExpiryMonitor:
             return
         for record in records:
             if _has_reached(record.info, hard=False):
-                self._announce(PacketLimitReached(record.id, hard=False))
+                self._announce(SaExpireEvent(record.id, hard=False))
 
-    def _announce(self, event: PacketLimitReached | None) -> None:
+    def _announce(self, event: SaExpireEvent | None) -> None:
         if event is None:
             return
         try:
@@ -95,7 +95,7 @@ class ExpiryMonitor:
             self._counters.dropped_events += 1
 
 
-def decode_expire(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PacketLimitReached | None:
+def decode_expire(buffer: bytes | bytearray | memoryview, start: int, end: int) -> SaExpireEvent | None:
     """Decode an EXPIRE message. Returns None unless an ESP SA has reached its packet limit.
 
     Raises:
@@ -107,7 +107,7 @@ def decode_expire(buffer: bytes | bytearray | memoryview, start: int, end: int) 
     hard = bool(buffer[start + _HARD_OFFSET])
     if info.protocol != IPPROTO_ESP or not _has_reached(info, hard=hard):
         return None
-    return PacketLimitReached(
+    return SaExpireEvent(
         SaId(int.from_bytes(info.spi, "big"), address_of(info.destination, info.family)), hard
     )
 

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from gossipsa.backends.kernel.backend import ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guard_tables import DEFAULT_LENGTH, DEPARTURE_TABLES
-from gossipsa.backends.kernel.xfrm.netlink import Refusal
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, encode_lookup
 from gossipsa.backends.kernel.xfrm.routing_messages import (
@@ -86,7 +86,7 @@ class IkeRoutes:
         return [
             route
             for (route, each), hop in zip(configured, hops, strict=True)
-            if not isinstance(hop, Refusal)
+            if not isinstance(hop, NetlinkRefusal)
             and hop.interface_index == each.interface
             and (each.gateway in (None, hop.gateway) or each.destination.version != route.towards.version)
         ]
@@ -96,4 +96,4 @@ class IkeRoutes:
             return []
         requests = [encode_route_match(network.network_address) for network in networks]
         found = await self._requests.ask(requests, decode_route)
-        return [None if isinstance(each, Refusal) else each for each in found]
+        return [None if isinstance(each, NetlinkRefusal) else each for each in found]

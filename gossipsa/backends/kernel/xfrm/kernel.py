@@ -16,7 +16,7 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     NewSa,
     OutboundBlock,
-    PacketLimitReached,
+    SaExpireEvent,
     SaId,
     SetNumbers,
     SetPacketLimit,
@@ -40,7 +40,7 @@ from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
-from gossipsa.backends.kernel.xfrm.uapi import MessageType, UserPolicyId
+from gossipsa.backends.kernel.xfrm.uapi import UserPolicyId, XfrmMessageType
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network
@@ -143,7 +143,7 @@ class XfrmKernel:
         listing: PolicyListing,
         departures: Departures,
         ike: IkeSockets,
-        limits: trio.MemoryReceiveChannel[PacketLimitReached],
+        limits: trio.MemoryReceiveChannel[SaExpireEvent],
         ike_messages: trio.MemoryReceiveChannel[IkeDatagram],
         counters: XfrmCounters,
     ) -> None:
@@ -257,7 +257,7 @@ class XfrmKernel:
     async def route_generations(self) -> dict[Destination, int]:
         return await self._routes.generations()
 
-    def limit_events(self) -> trio.MemoryReceiveChannel[PacketLimitReached]:
+    def limit_events(self) -> trio.MemoryReceiveChannel[SaExpireEvent]:
         return self._limits
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
@@ -275,14 +275,14 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
         KernelError: no XFRM in this kernel, or a capability is missing (CAP_NET_ADMIN, CAP_NET_RAW).
     """
     counters = XfrmCounters()
-    send_limit, limits = trio.open_memory_channel[PacketLimitReached](settings.limit_events_max)
+    send_limit, limits = trio.open_memory_channel[SaExpireEvent](settings.limit_events_max)
     send_ike, ike_messages = trio.open_memory_channel[IkeDatagram](settings.ike_messages_max)
     with (
         RequestSocket(NETLINK_XFRM, timeout_s=settings.answer_timeout_s) as xfrm,
         RequestSocket(NETLINK_ROUTE, timeout_s=settings.answer_timeout_s) as route,
     ):
         left = await xfrm.dump(
-            encode(MessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
+            encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
         )
         listing = PolicyListing(xfrm, buffer_bytes=settings.event_buffer_bytes)
         departures = Departures(xfrm=xfrm, route=route, left=left)

@@ -15,12 +15,10 @@ from pyroute2.netlink import nla, nlmsg
 from gossipsa.backends.kernel.xfrm.uapi import (
     AeventIdField,
     AlgorithmField,
-    Attribute,
     AuthenticatorField,
     EncapsulationField,
     LifetimeCurrentField,
     MarkField,
-    MessageType,
     ReplayStateEsnField,
     ReplayStateField,
     UserPolicyIdField,
@@ -28,6 +26,8 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     UserSaIdField,
     UserSaInfoField,
     UserTemplateField,
+    XfrmAttribute,
+    XfrmMessageType,
 )
 
 
@@ -37,18 +37,18 @@ class _XfrmMessage(nlmsg):  # type: ignore[misc]
     __slots__ = ()
     prefix = "XFRMA_"
     nla_map = (
-        (Attribute.ALG_CRYPT, "XFRMA_ALG_CRYPT", "algorithm"),
-        (Attribute.ENCAP, "XFRMA_ENCAP", "encapsulation"),
-        (Attribute.TMPL, "XFRMA_TMPL", "template"),
-        (Attribute.LTIME_VAL, "XFRMA_LTIME_VAL", "lifetime_current"),
-        (Attribute.REPLAY_VAL, "XFRMA_REPLAY_VAL", "replay_state"),
-        (Attribute.SRCADDR, "XFRMA_SRCADDR", "address"),
-        (Attribute.ALG_AEAD, "XFRMA_ALG_AEAD", "authenticator"),
-        (Attribute.ALG_AUTH_TRUNC, "XFRMA_ALG_AUTH_TRUNC", "authenticator"),
-        (Attribute.MARK, "XFRMA_MARK", "mark"),
-        (Attribute.REPLAY_ESN_VAL, "XFRMA_REPLAY_ESN_VAL", "replay_state_esn"),
-        (Attribute.IF_ID, "XFRMA_IF_ID", "uint32"),
-        (Attribute.SA_DIR, "XFRMA_SA_DIR", "uint8"),
+        (XfrmAttribute.ALG_CRYPT, "XFRMA_ALG_CRYPT", "algorithm"),
+        (XfrmAttribute.ENCAP, "XFRMA_ENCAP", "encapsulation"),
+        (XfrmAttribute.TMPL, "XFRMA_TMPL", "template"),
+        (XfrmAttribute.LTIME_VAL, "XFRMA_LTIME_VAL", "lifetime_current"),
+        (XfrmAttribute.REPLAY_VAL, "XFRMA_REPLAY_VAL", "replay_state"),
+        (XfrmAttribute.SRCADDR, "XFRMA_SRCADDR", "address"),
+        (XfrmAttribute.ALG_AEAD, "XFRMA_ALG_AEAD", "authenticator"),
+        (XfrmAttribute.ALG_AUTH_TRUNC, "XFRMA_ALG_AUTH_TRUNC", "authenticator"),
+        (XfrmAttribute.MARK, "XFRMA_MARK", "mark"),
+        (XfrmAttribute.REPLAY_ESN_VAL, "XFRMA_REPLAY_ESN_VAL", "replay_state_esn"),
+        (XfrmAttribute.IF_ID, "XFRMA_IF_ID", "uint32"),
+        (XfrmAttribute.SA_DIR, "XFRMA_SA_DIR", "uint8"),
     )
 
     class algorithm(nla):  # type: ignore[misc]  # noqa: N801 - pyroute2's way to name attribute types
@@ -122,17 +122,17 @@ class ExpireMessage(_XfrmMessage):
 
 
 MESSAGE_CLASSES: dict[int, type[nlmsg]] = {
-    MessageType.NEWSA: UserSaInfoMessage,
-    MessageType.UPDSA: UserSaInfoMessage,
-    MessageType.DELSA: UserSaIdMessage,
-    MessageType.GETSA: UserSaIdMessage,
-    MessageType.NEWAE: AeventMessage,
-    MessageType.GETAE: AeventMessage,
-    MessageType.NEWPOLICY: UserPolicyInfoMessage,
-    MessageType.UPDPOLICY: UserPolicyInfoMessage,
-    MessageType.DELPOLICY: UserPolicyIdMessage,
-    MessageType.GETPOLICY: UserPolicyIdMessage,
-    MessageType.EXPIRE: ExpireMessage,
+    XfrmMessageType.NEWSA: UserSaInfoMessage,
+    XfrmMessageType.UPDSA: UserSaInfoMessage,
+    XfrmMessageType.DELSA: UserSaIdMessage,
+    XfrmMessageType.GETSA: UserSaIdMessage,
+    XfrmMessageType.NEWAE: AeventMessage,
+    XfrmMessageType.GETAE: AeventMessage,
+    XfrmMessageType.NEWPOLICY: UserPolicyInfoMessage,
+    XfrmMessageType.UPDPOLICY: UserPolicyInfoMessage,
+    XfrmMessageType.DELPOLICY: UserPolicyIdMessage,
+    XfrmMessageType.GETPOLICY: UserPolicyIdMessage,
+    XfrmMessageType.EXPIRE: ExpireMessage,
 }
 
 
@@ -158,7 +158,7 @@ _NLM_F_REQUEST = 1
 
 
 def encode(
-    message_type: MessageType,
+    message_type: XfrmMessageType,
     body: tuple[Any, ...],
     attributes: Sequence[tuple[str, Any]] = (),
     *,

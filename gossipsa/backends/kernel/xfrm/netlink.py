@@ -86,7 +86,7 @@ def split_attributes(
         start += (length + 3) & ~3
 
 
-class Refusal(NamedTuple):
+class NetlinkRefusal(NamedTuple):
     """An error response from the kernel."""
 
     errno: int
@@ -103,7 +103,7 @@ class Refusal(NamedTuple):
         return KernelError(f"{what}: {reason}", errno=self.errno)
 
 
-def read_answer(buffer: bytes | bytearray | memoryview, message: NetlinkMessage) -> Refusal | None:
+def read_answer(buffer: bytes | bytearray | memoryview, message: NetlinkMessage) -> NetlinkRefusal | None:
     """Read an NLMSG_ERROR message. None if it is an acknowledgement.
 
     Raises:
@@ -121,4 +121,4 @@ def read_answer(buffer: bytes | bytearray | memoryview, message: NetlinkMessage)
         for kind, start, end in split_attributes(buffer, attributes, message.end):
             if kind == _NLMSGERR_ATTR_MSG:
                 text = bytes(buffer[start:end]).rstrip(b"\0").decode("utf-8", "replace")
-    return Refusal(abs(code), text)
+    return NetlinkRefusal(abs(code), text)

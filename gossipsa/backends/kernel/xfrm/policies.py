@@ -23,17 +23,17 @@ from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     Action,
-    Attribute,
     Direction,
     Mark,
     MarkField,
-    MessageType,
     Selector,
     UserPolicyId,
     UserPolicyInfo,
     UserPolicyInfoField,
     UserTemplate,
     UserTemplateField,
+    XfrmAttribute,
+    XfrmMessageType,
     family_of,
     pack_address,
     unpack_address,
@@ -242,13 +242,13 @@ def encode_block(selector: Selector, *, priority: int, interface_id: int) -> byt
         direction=Direction.OUT,
         action=Action.BLOCK,
     )
-    return encode(MessageType.NEWPOLICY, body, _interface(interface_id))
+    return encode(XfrmMessageType.NEWPOLICY, body, _interface(interface_id))
 
 
 def encode_unblock(selector: Selector, *, interface_id: int) -> bytearray:
     """Encode the DELPOLICY for a block or a guard."""
     body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=Direction.OUT)
-    return encode(MessageType.DELPOLICY, body, _interface(interface_id))
+    return encode(XfrmMessageType.DELPOLICY, body, _interface(interface_id))
 
 
 def encode_delete(record: PolicyRecord) -> bytearray:
@@ -257,7 +257,7 @@ def encode_delete(record: PolicyRecord) -> bytearray:
         selector=SELECTOR.pack(*record.selector), policy_index=record.policy_index, direction=record.direction
     )
     mark = [] if record.mark is None else [("XFRMA_MARK", record.mark)]
-    return encode(MessageType.DELPOLICY, body, [*mark, *_interface(record.interface_id)])
+    return encode(XfrmMessageType.DELPOLICY, body, [*mark, *_interface(record.interface_id)])
 
 
 def _interface(interface_id: int) -> list[tuple[str, Any]]:
@@ -316,12 +316,12 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
     mark, interface_id, is_trap = None, 0, False
     try:
         for kind, value, _ in split_attributes(buffer, start + _INFO_BYTES, end):
-            if kind == Attribute.TMPL:
+            if kind == XfrmAttribute.TMPL:
                 template = UserTemplate(*UserTemplateField.layout.unpack_from(buffer, value))
                 is_trap = info.direction == Direction.OUT and not any(template.spi)
-            elif kind == Attribute.MARK:
+            elif kind == XfrmAttribute.MARK:
                 mark = Mark(*MarkField.layout.unpack_from(buffer, value))
-            elif kind == Attribute.IF_ID:
+            elif kind == XfrmAttribute.IF_ID:
                 (interface_id,) = struct.unpack_from("=I", buffer, value)
     except struct.error as error:
         raise NetlinkFormatError("attribute of a policy is truncated") from error

@@ -15,13 +15,13 @@ from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkFormatError, split_messages
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_policy_record, remote_network
 from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
-from gossipsa.backends.kernel.xfrm.uapi import Group, MessageType, UserPolicyId
+from gossipsa.backends.kernel.xfrm.uapi import Group, UserPolicyId, XfrmMessageType
 from gossipsa.ipsec.traffic_selector import Network
 
 KEPT_S = 30.0
 """How long the cache is kept. It only grows, and is rarely needed."""
 _EVENTS_AT_ONCE = 128
-_ADDITIONS = (MessageType.NEWPOLICY, MessageType.UPDPOLICY)
+_ADDITIONS = (XfrmMessageType.NEWPOLICY, XfrmMessageType.UPDPOLICY)
 
 
 class PolicyListing:
@@ -69,7 +69,7 @@ class PolicyListing:
         # Subscribe first, because a dump misses policies that are added while it runs.
         events = NetlinkSocket(NETLINK_XFRM, receive_buffer_bytes=self._buffer_bytes, groups=(Group.POLICY,))
         try:
-            request = encode(MessageType.GETPOLICY, UserPolicyId())
+            request = encode(XfrmMessageType.GETPOLICY, UserPolicyId())
             await self._requests.dump(request, self._note, what="cannot list policies")
         except BaseException:
             events.close()

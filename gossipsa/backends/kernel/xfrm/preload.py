@@ -20,13 +20,13 @@ from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import (
     NETLINK_XFRM,
     NLM_F_ACK,
-    Refusal,
+    NetlinkRefusal,
     read_answer,
     split_messages,
 )
 from gossipsa.backends.kernel.xfrm.offload_modules import built_in_modules
 from gossipsa.backends.kernel.xfrm.sa_messages import encode_new_sa, sa_identity
-from gossipsa.backends.kernel.xfrm.uapi import MessageType
+from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
 from gossipsa.identifiers import Secret
 from gossipsa.ipsec.cipher_suite import cipher_suite
 from gossipsa.ipsec.security_association import IpsecMode
@@ -68,7 +68,7 @@ def _preload(ciphers: tuple[Cipher, ...]) -> tuple[Cipher, ...]:
     # Fill this cache here, since its first call can be slow too.
     built_in_modules()
     missing: dict[Cipher, None] = {}
-    last_refusal: Refusal | None = None
+    last_refusal: NetlinkRefusal | None = None
     try:
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_XFRM) as plain:
             plain.settimeout(_TIMEOUT_S)
@@ -80,9 +80,9 @@ def _preload(ciphers: tuple[Cipher, ...]) -> tuple[Cipher, ...]:
                     if refusal is not None:
                         missing[cipher] = None
                         last_refusal = refusal
-                    _execute(plain, encode(MessageType.DELSA, sa_identity(sa.id)), next(sequences))
+                    _execute(plain, encode(XfrmMessageType.DELSA, sa_identity(sa.id)), next(sequences))
     except OSError as error:
-        raise Refusal(error.errno or errno.ETIMEDOUT, "").to_error("cannot load ciphers") from error
+        raise NetlinkRefusal(error.errno or errno.ETIMEDOUT, "").to_error("cannot load ciphers") from error
     if len(missing) == len(ciphers) and last_refusal is not None:
         raise last_refusal.to_error(
             "the kernel refused ESP SAs with every cipher (are the modules xfrm_user, esp4 and esp6 "
@@ -107,7 +107,7 @@ def _samples(cipher: Cipher) -> Iterator[NewSa]:
         )
 
 
-def _execute(plain: socket.socket, message: bytearray, sequence: int) -> Refusal | None:
+def _execute(plain: socket.socket, message: bytearray, sequence: int) -> NetlinkRefusal | None:
     struct.pack_into("=HI", message, 6, *struct.unpack_from("=H", message, 6), sequence)
     message[6] |= NLM_F_ACK
     plain.send(message)

@@ -25,7 +25,7 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NLMSG_ERROR,
     NetlinkFormatError,
     NetlinkMessage,
-    Refusal,
+    NetlinkRefusal,
     read_answer,
     split_messages,
 )
@@ -128,7 +128,7 @@ def _open(protocol: int, receive_buffer_bytes: int, groups: Sequence[int]) -> so
         plain.bind((0, sum(1 << (group - 1) for group in groups)))
     except OSError as error:
         plain.close()
-        raise Refusal(error.errno or 0, "").to_error("cannot set up a netlink socket") from error
+        raise NetlinkRefusal(error.errno or 0, "").to_error("cannot set up a netlink socket") from error
     return plain
 
 
@@ -149,9 +149,9 @@ class RequestSocket(NetlinkSocket):
         self._taken = 0
         """Messages sent or received since the last yield to other tasks."""
 
-    async def execute(self, messages: Sequence[bytearray]) -> list[Refusal | None]:
-        """Execute requests in order, and return a `Refusal` or None for each."""
-        answers: list[Refusal | None] = [None] * len(messages)
+    async def execute(self, messages: Sequence[bytearray]) -> list[NetlinkRefusal | None]:
+        """Execute requests in order, and return a `NetlinkRefusal` or None for each."""
+        answers: list[NetlinkRefusal | None] = [None] * len(messages)
         await self._begin()
         try:
             for first, count in _batches(messages):
@@ -161,7 +161,7 @@ class RequestSocket(NetlinkSocket):
         return answers
 
     async def _execute_batch(
-        self, messages: Sequence[bytearray], first: int, answers: list[Refusal | None]
+        self, messages: Sequence[bytearray], first: int, answers: list[NetlinkRefusal | None]
     ) -> None:
         base = self._number(messages)
         last = base + len(messages) - 1
@@ -183,8 +183,8 @@ class RequestSocket(NetlinkSocket):
 
     async def ask(
         self, requests: Sequence[bytearray], decode: Callable[[memoryview, int, int], T]
-    ) -> list[T | Refusal]:
-        """Send requests for one object each. Returns each decoded object, or its `Refusal`.
+    ) -> list[T | NetlinkRefusal]:
+        """Send requests for one object each. Returns each decoded object, or its `NetlinkRefusal`.
 
         Args:
             decode: gets a buffer and the offsets of a message's payload.
@@ -192,7 +192,7 @@ class RequestSocket(NetlinkSocket):
         Raises:
             NetlinkFormatError: by `decode`, or an answer is malformed.
         """
-        answers: list[T | Refusal] = [Refusal(errno.ETIMEDOUT, "")] * len(requests)
+        answers: list[T | NetlinkRefusal] = [NetlinkRefusal(errno.ETIMEDOUT, "")] * len(requests)
         await self._begin()
         try:
             for first, count in _batches(requests):
@@ -212,7 +212,7 @@ class RequestSocket(NetlinkSocket):
         self,
         requests: Sequence[bytearray],
         first: int,
-        answers: list[T | Refusal],
+        answers: list[T | NetlinkRefusal],
         decode: Callable[[memoryview, int, int], T],
     ) -> None:
         base = self._number(requests)
@@ -248,7 +248,7 @@ class RequestSocket(NetlinkSocket):
             KernelError: the kernel refused or timed out, or responses were lost.
         """
         found: list[T] = []
-        refused: Refusal | None = None
+        refused: NetlinkRefusal | None = None
 
         def take(buffer: memoryview, message: NetlinkMessage) -> bool:
             nonlocal refused
@@ -300,8 +300,8 @@ class RequestSocket(NetlinkSocket):
 
     async def _converse(
         self, data: bytes | bytearray, take: Callable[[memoryview, NetlinkMessage], bool]
-    ) -> Refusal | None:
-        """Send, then pass responses to `take` until it returns True. Returns a `Refusal` on failure."""
+    ) -> NetlinkRefusal | None:
+        """Send, then pass responses to `take` until it returns True. Returns a `NetlinkRefusal` on failure."""
         await self._yield_if_due()
         try:
             try:
@@ -320,7 +320,7 @@ class RequestSocket(NetlinkSocket):
                         return None
                 await self._yield_if_due()
         except trio.TooSlowError:
-            return Refusal(
+            return NetlinkRefusal(
                 errno.ETIMEDOUT,
                 "the kernel did not answer in time; the request may or may not have taken effect",
             )
@@ -330,7 +330,7 @@ class RequestSocket(NetlinkSocket):
                 if error.errno == errno.ENOBUFS
                 else ""
             )
-            return Refusal(error.errno or errno.EIO, lost)
+            return NetlinkRefusal(error.errno or errno.EIO, lost)
 
 
 def _batches(messages: Sequence[bytearray]) -> Iterator[tuple[int, int]]:

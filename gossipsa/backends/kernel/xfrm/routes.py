@@ -24,7 +24,7 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NLM_F_REPLACE,
     NLM_F_REQUEST,
     NetlinkFormatError,
-    Refusal,
+    NetlinkRefusal,
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.pacing import paced
@@ -117,7 +117,7 @@ class Routes:
             async for index, route in paced(enumerate(routes)):
                 interface = into[index]
                 next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
-                if isinstance(next_hop, Refusal):
+                if isinstance(next_hop, NetlinkRefusal):
                     answers[index] = next_hop.to_error(f"no route to {route.towards}")
                     continue
                 metric = self._metrics.metric_of(route.generation)

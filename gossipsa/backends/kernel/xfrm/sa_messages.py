@@ -17,15 +17,15 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     STATE_ESN,
     AeventId,
     Algorithm,
-    Attribute,
     Encapsulation,
     LifetimeCurrent,
-    MessageType,
     Mode,
     ReplayState,
     ReplayStateEsn,
     UserSaId,
     UserSaInfo,
+    XfrmAttribute,
+    XfrmMessageType,
     family_of,
     pack_address,
 )
@@ -36,9 +36,9 @@ _LEGACY_WINDOW_PACKETS = 32
 _U32 = 0xFFFFFFFF
 _MODES = {IpsecMode.TRANSPORT: Mode.TRANSPORT, IpsecMode.TUNNEL: Mode.TUNNEL, IpsecMode.BEET: Mode.BEET}
 _ATTRIBUTE_NAMES = {
-    Attribute.ALG_AEAD: "XFRMA_ALG_AEAD",
-    Attribute.ALG_AUTH_TRUNC: "XFRMA_ALG_AUTH_TRUNC",
-    Attribute.ALG_CRYPT: "XFRMA_ALG_CRYPT",
+    XfrmAttribute.ALG_AEAD: "XFRMA_ALG_AEAD",
+    XfrmAttribute.ALG_AUTH_TRUNC: "XFRMA_ALG_AUTH_TRUNC",
+    XfrmAttribute.ALG_CRYPT: "XFRMA_ALG_CRYPT",
 }
 
 
@@ -54,7 +54,7 @@ def sa_identity(sa_id: SaId) -> UserSaId:
 def encode_soft_expiry(record: SaRecord) -> bytearray:
     """Encode a soft EXPIRE. The `hard` flag is omitted, so the SA remains usable."""
     return encode(
-        MessageType.EXPIRE, record.info, [] if record.mark is None else [("XFRMA_MARK", record.mark)]
+        XfrmMessageType.EXPIRE, record.info, [] if record.mark is None else [("XFRMA_MARK", record.mark)]
     )
 
 
@@ -85,7 +85,7 @@ def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:
         source=info.source,
         reqid=info.reqid,
     )
-    return encode(MessageType.NEWAE, body, attributes, flags=NLM_F_REPLACE)
+    return encode(XfrmMessageType.NEWAE, body, attributes, flags=NLM_F_REPLACE)
 
 
 def _replay_esn_after(change: SetNumbers, replay: ReplayStateEsn, flags: int) -> ReplayStateEsn:
@@ -180,7 +180,7 @@ def encode_packet_limit(change: SetPacketLimit, record: SaRecord) -> bytearray:
     if record.direction is not None:
         # Since Linux 6.10, UPDSA must repeat the direction, while NEWAE rejects it.
         attributes.append(("XFRMA_SA_DIR", record.direction))
-    return encode(MessageType.UPDSA, info, attributes)
+    return encode(XfrmMessageType.UPDSA, info, attributes)
 
 
 def encode_new_sa(sa: NewSa, *, window_packets: int, now_s: int) -> bytearray:
@@ -226,4 +226,4 @@ def encode_new_sa(sa: NewSa, *, window_packets: int, now_s: int) -> bytearray:
                 ),
             )
         )
-    return encode(MessageType.NEWSA, info, attributes)
+    return encode(XfrmMessageType.NEWSA, info, attributes)

@@ -18,7 +18,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     IPPROTO_ESP,
     STATE_ESN,
     XFRM_INF,
-    Attribute,
     Encapsulation,
     EncapsulationField,
     Mark,
@@ -30,6 +29,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     ReplayStateField,
     UserSaInfo,
     UserSaInfoField,
+    XfrmAttribute,
     unpack_address,
 )
 from gossipsa.identifiers import IpAddress
@@ -55,13 +55,13 @@ _MINIMAL = struct.Struct("=56x16s4sB3x16s8xQ8xQ32xQQ32xIHBxB7x")
 assert _MINIMAL.size == 224
 _ATTRIBUTE = struct.Struct("=HH")
 _ALGORITHMS = frozenset(
-    int(kind) for kind in (Attribute.ALG_AEAD, Attribute.ALG_AUTH_TRUNC, Attribute.ALG_CRYPT)
+    int(kind) for kind in (XfrmAttribute.ALG_AEAD, XfrmAttribute.ALG_AUTH_TRUNC, XfrmAttribute.ALG_CRYPT)
 )
-_REPLAY_ESN = int(Attribute.REPLAY_ESN_VAL)
-_REPLAY = int(Attribute.REPLAY_VAL)
+_REPLAY_ESN = int(XfrmAttribute.REPLAY_ESN_VAL)
+_REPLAY = int(XfrmAttribute.REPLAY_VAL)
 _REPLAYS = frozenset((_REPLAY, _REPLAY_ESN))
-_ENCAP = int(Attribute.ENCAP)
-_MARK = int(Attribute.MARK)
+_ENCAP = int(XfrmAttribute.ENCAP)
+_MARK = int(XfrmAttribute.MARK)
 _OFFLOAD_DEV = 28  # XFRMA_OFFLOAD_DEV
 _OFFLOAD = struct.Struct("=iB")
 _LEGACY_WINDOW_PACKETS = 32
@@ -76,7 +76,7 @@ SEGMENT_BYTES_MIN = 512
 class AlgorithmShape(NamedTuple):
     """An SA's algorithm, without the key."""
 
-    attribute: Attribute
+    attribute: XfrmAttribute
     name: bytes
     key_bytes: int
     icv_bits: int
@@ -206,21 +206,21 @@ def decode_sa_record(buffer: Buffer, start: int, end: int) -> SaRecord | None:
     try:
         for kind, value, value_end in split_attributes(buffer, start + _INFO_BYTES, end):
             match kind:
-                case Attribute.REPLAY_ESN_VAL:
+                case XfrmAttribute.REPLAY_ESN_VAL:
                     replay = _decode_replay_esn(buffer, value, value_end)
-                case Attribute.REPLAY_VAL:
+                case XfrmAttribute.REPLAY_VAL:
                     replay = ReplayState(*ReplayStateField.layout.unpack_from(buffer, value))
-                case Attribute.ALG_AEAD | Attribute.ALG_AUTH_TRUNC:
+                case XfrmAttribute.ALG_AEAD | XfrmAttribute.ALG_AUTH_TRUNC:
                     name, key_bits, icv_bits = _AUTHENTICATOR.unpack_from(buffer, value)
                     algorithms.append(_shape(kind, name, key_bits, icv_bits))
-                case Attribute.ALG_CRYPT:
+                case XfrmAttribute.ALG_CRYPT:
                     name, key_bits = _ALGORITHM.unpack_from(buffer, value)
                     algorithms.append(_shape(kind, name, key_bits, 0))
-                case Attribute.ENCAP:
+                case XfrmAttribute.ENCAP:
                     encapsulation = Encapsulation(*EncapsulationField.layout.unpack_from(buffer, value))
-                case Attribute.MARK:
+                case XfrmAttribute.MARK:
                     mark = Mark(*MarkField.layout.unpack_from(buffer, value))
-                case Attribute.SA_DIR:
+                case XfrmAttribute.SA_DIR:
                     (direction,) = struct.unpack_from("=B", buffer, value)
                 case _ if kind == _OFFLOAD_DEV:
                     _, offload_flags = _OFFLOAD.unpack_from(buffer, value)
@@ -274,7 +274,7 @@ def _decode_replay_esn(buffer: Buffer, start: int, end: int) -> ReplayStateEsn:
 
 
 def _shape(kind: int, name: bytes, key_bits: int, icv_bits: int) -> AlgorithmShape:
-    return AlgorithmShape(Attribute(kind), name.rstrip(b"\0"), (key_bits + 7) // 8, icv_bits)
+    return AlgorithmShape(XfrmAttribute(kind), name.rstrip(b"\0"), (key_bits + 7) // 8, icv_bits)
 
 
 def address_of(packed: bytes, family: int) -> IpAddress:

@@ -14,7 +14,7 @@ import trio
 
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import Refusal
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_messages import (
@@ -27,7 +27,7 @@ from gossipsa.backends.kernel.xfrm.sa_messages import (
 from gossipsa.backends.kernel.xfrm.sa_record import SaRecord, decode_kernel_sa, decode_mark, decode_sa_record
 from gossipsa.backends.kernel.xfrm.segmentation import may_segment, used_part
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier, decode_carrier
-from gossipsa.backends.kernel.xfrm.uapi import Mark, MessageType, UserSaId
+from gossipsa.backends.kernel.xfrm.uapi import Mark, UserSaId, XfrmMessageType
 from gossipsa.errors import KernelError
 
 T = TypeVar("T", KernelSa, SaRecord, Carrier)
@@ -61,13 +61,13 @@ class SecurityAssociations:
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
-        request = encode(MessageType.GETSA, UserSaId())
+        request = encode(XfrmMessageType.GETSA, UserSaId())
         sas = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs")
         return tuple(map(self._with_number_limit, sas))
 
     async def dump_records(self) -> list[SaRecord]:
         """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
-        request = encode(MessageType.GETSA, UserSaId())
+        request = encode(XfrmMessageType.GETSA, UserSaId())
         return await self._requests.dump(request, decode_sa_record, what="cannot list SAs")
 
     async def find(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
@@ -137,7 +137,7 @@ class SecurityAssociations:
             )
             used, worn = [0.0], []
             async for fence, record in paced(zip(fences, records, strict=True)):
-                if isinstance(record, Refusal):
+                if isinstance(record, NetlinkRefusal):
                     if record.errno == errno.ESRCH:
                         del self._fences[fence.id]
                     continue
@@ -168,7 +168,8 @@ class SecurityAssociations:
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
             """Delete the SAs at these indexes, and return the indexes that were not found."""
             answers.messages = [
-                (index, self._request(MessageType.DELSA, ids[index], mark)) async for index in paced(indexes)
+                (index, self._request(XfrmMessageType.DELSA, ids[index], mark))
+                async for index in paced(indexes)
             ]
             refused = await answers.execute(self._requests)
             unfound = [index for index, _ in answers.messages if _is(refused[index], errno.ESRCH)]
@@ -199,7 +200,7 @@ class SecurityAssociations:
         """Look up each SA, and send the message that `encode_change` builds from it."""
         answers = _Answers([f"{what} {describe(sa_id)}" for sa_id in ids])
         async for index, found in paced(enumerate(await self._look_up(ids, decode_sa_record))):
-            if isinstance(found, Refusal):
+            if isinstance(found, NetlinkRefusal):
                 answers.refuse(index, found)
             else:
                 answers.try_to_encode(index, encode_change, changes[index], found)
@@ -211,21 +212,23 @@ class SecurityAssociations:
         decode: Callable[[memoryview, int, int], T | None],
         *,
         marks_age_s: float = 0,
-    ) -> list[T | Refusal]:
-        """Fetch each SA. Missing and larval SAs yield a `Refusal` with ESRCH.
+    ) -> list[T | NetlinkRefusal]:
+        """Fetch each SA. Missing and larval SAs yield a `NetlinkRefusal` with ESRCH.
 
         Args:
             marks_age_s: the maximum age of the cached marks. A marked SA that is newer may be missed.
         """
 
-        def decode_one(buffer: memoryview, start: int, end: int) -> T | Refusal:
-            return decode(buffer, start, end) or Refusal(errno.ESRCH, "")
+        def decode_one(buffer: memoryview, start: int, end: int) -> T | NetlinkRefusal:
+            return decode(buffer, start, end) or NetlinkRefusal(errno.ESRCH, "")
 
-        found: dict[int, T | Refusal] = {}
+        found: dict[int, T | NetlinkRefusal] = {}
 
         async def ask(indexes: Sequence[int], mark: Mark | None = None) -> list[int]:
             """Fetch the SAs at these indexes, and return the indexes that were not found."""
-            requests = [self._request(MessageType.GETSA, ids[index], mark) async for index in paced(indexes)]
+            requests = [
+                self._request(XfrmMessageType.GETSA, ids[index], mark) async for index in paced(indexes)
+            ]
             found.update(zip(indexes, await self._requests.ask(requests, decode_one), strict=True))
             return [index for index in indexes if _is(found[index], errno.ESRCH)]
 
@@ -238,14 +241,14 @@ class SecurityAssociations:
         return list(found.values())
 
     async def _list_marks(self) -> None:
-        request = encode(MessageType.GETSA, UserSaId())
+        request = encode(XfrmMessageType.GETSA, UserSaId())
         marks = await self._requests.dump(request, decode_mark, what="cannot list SAs")
         self._marks = dict(marks)
         usual = Counter(self._marks.values()).most_common(_USUAL_MARKS_MAX)
         self._usual_marks = tuple(mark for mark, _ in usual)
         self._marks_listed_s = time.monotonic()
 
-    def _request(self, message_type: MessageType, sa_id: SaId, mark: Mark | None) -> bytearray:
+    def _request(self, message_type: XfrmMessageType, sa_id: SaId, mark: Mark | None) -> bytearray:
         """Encode a request for an SA. `mark` defaults to the SA's mark in the last dump."""
         mark = mark or self._marks.get(sa_id)
         return encode(message_type, sa_identity(sa_id), [] if mark is None else [("XFRMA_MARK", mark)])
@@ -256,15 +259,15 @@ class SecurityAssociations:
 
 
 def _is(answer: object, code: int) -> bool:
-    return isinstance(answer, KernelError | Refusal) and answer.errno == code
+    return isinstance(answer, KernelError | NetlinkRefusal) and answer.errno == code
 
 
-def _present(found: Sequence[T | Refusal]) -> list[T]:
+def _present(found: Sequence[T | NetlinkRefusal]) -> list[T]:
     """Return the SAs that were found. Raises KernelError for any refusal other than ESRCH."""
     for refusal in found:
-        if isinstance(refusal, Refusal) and refusal.errno != errno.ESRCH:
+        if isinstance(refusal, NetlinkRefusal) and refusal.errno != errno.ESRCH:
             raise refusal.to_error("cannot read SAs")
-    return [sa for sa in found if not isinstance(sa, Refusal)]
+    return [sa for sa in found if not isinstance(sa, NetlinkRefusal)]
 
 
 class _Answers:
@@ -275,7 +278,7 @@ class _Answers:
         self.answers: list[Answer] = [None] * len(labels)
         self.messages: list[tuple[int, bytearray]] = []
 
-    def refuse(self, index: int, refusal: Refusal) -> None:
+    def refuse(self, index: int, refusal: NetlinkRefusal) -> None:
         self.answers[index] = refusal.to_error(self._labels[index])
 
     def try_to_encode(self, index: int, encoder: Callable[..., bytearray], *arguments: Any) -> None:

@@ -16,10 +16,10 @@ from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
 from gossipsa.backends.kernel.xfrm.uapi import (
     IPPROTO_ESP,
-    Attribute,
     Mark,
     MarkField,
     UserSaInfoField,
+    XfrmAttribute,
     unpack_address,
 )
 from gossipsa.identifiers import IpAddress
@@ -176,9 +176,9 @@ def decode_carrier(buffer: bytes | bytearray | memoryview, start: int, end: int)
     mark, interface_id = None, 0
     try:
         for kind, value, _ in split_attributes(buffer, start + UserSaInfoField.layout.size, end):
-            if kind == Attribute.MARK:
+            if kind == XfrmAttribute.MARK:
                 mark = Mark(*MarkField.layout.unpack_from(buffer, value))
-            elif kind == Attribute.IF_ID:
+            elif kind == XfrmAttribute.IF_ID:
                 (interface_id,) = struct.unpack_from("=I", buffer, value)
     except struct.error as error:
         raise NetlinkFormatError("attribute of an SA is truncated") from error

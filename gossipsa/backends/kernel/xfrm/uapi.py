@@ -22,7 +22,7 @@ XFRM_INF = 2**64 - 1
 ALGORITHM_NAME_BYTES = 64
 
 
-class MessageType(IntEnum):
+class XfrmMessageType(IntEnum):
     """XFRM_MSG_*."""
 
     NEWSA = 0x10
@@ -38,7 +38,7 @@ class MessageType(IntEnum):
     GETAE = 0x1F
 
 
-class Attribute(IntEnum):
+class XfrmAttribute(IntEnum):
     """The XFRMA_* attributes that gossipsa reads or writes."""
 
     ALG_CRYPT = 2

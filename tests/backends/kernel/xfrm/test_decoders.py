@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.kernel.backend import PacketLimitReached, SaId
+from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import (
     NetlinkFormatError,
-    Refusal,
+    NetlinkRefusal,
     read_answer,
     split_attributes,
     split_messages,
@@ -33,11 +33,11 @@ from gossipsa.backends.kernel.xfrm.tunnel_interfaces import decode_carrier, deco
 from gossipsa.backends.kernel.xfrm.uapi import (
     Algorithm,
     Mark,
-    MessageType,
     Mode,
     ReplayState,
     ReplayStateEsn,
     UserSaInfo,
+    XfrmMessageType,
     pack_address,
 )
 from gossipsa.backends.kernel.xfrm.udp_header import UdpHeaderError
@@ -115,7 +115,7 @@ def test_esn_sa_decodes_to_its_numbers(numbers: list[int], words: list[int]) -> 
         ("XFRMA_MARK", Mark(1, 2)),
         ("XFRMA_REPLAY_ESN_VAL", replay),
     ]
-    message = bytes(encode(MessageType.NEWSA, info, attributes))
+    message = bytes(encode(XfrmMessageType.NEWSA, info, attributes))
     sa = decode_kernel_sa(message, 16, len(message))
     assert sa is not None
     assert (sa.id, sa.source, sa.mode, sa.esn) == (SaId(0xC108912B, CLIENT), GATEWAY, IpsecMode.TUNNEL, True)
@@ -141,7 +141,7 @@ def test_sa_of_a_newer_kernel_is_listed() -> None:
         ("XFRMA_SA_DIR", 2),
     ]
     unknown = b"".join(struct.pack("=HHI", 8, kind, 3) for kind in (35, 36, 77))
-    message = bytes(encode(MessageType.NEWSA, info, attributes)) + unknown
+    message = bytes(encode(XfrmMessageType.NEWSA, info, attributes)) + unknown
     sa = decode_kernel_sa(message, 16, len(message))
     assert sa is not None
     assert (sa.mode, sa.sent) == (IpsecMode.TUNNEL, 7)
@@ -152,7 +152,7 @@ def test_sa_of_a_newer_kernel_is_listed() -> None:
 
 def test_larval_sa_is_no_sa() -> None:
     info = UserSaInfo(destination=pack_address(CLIENT), spi=b"\0\0\1\0", family=2, mode=Mode.TUNNEL)
-    message = bytes(encode(MessageType.NEWSA, info, [("XFRMA_REPLAY_VAL", ReplayState())]))
+    message = bytes(encode(XfrmMessageType.NEWSA, info, [("XFRMA_REPLAY_VAL", ReplayState())]))
     assert decode_kernel_sa(message, 16, len(message)) is None
     assert decode_sa_record(message, 16, len(message)) is None
 
@@ -175,8 +175,8 @@ def test_expire_event_tells_of_packet_limits_only(hard: bool, packets: int, is_r
         hard_packets=5 if hard else 2**64 - 1,
         current_packets=packets,
     )
-    message = bytes(encode(MessageType.NEWSA, info)) + struct.pack("=B7x", hard)
-    expected = PacketLimitReached(SaId(0x100, CLIENT), hard) if is_reached else None
+    message = bytes(encode(XfrmMessageType.NEWSA, info)) + struct.pack("=B7x", hard)
+    expected = SaExpireEvent(SaId(0x100, CLIENT), hard) if is_reached else None
     assert decode_expire(message, 16, len(message)) == expected
 
 
@@ -187,12 +187,12 @@ def test_refusal_carries_the_words_of_the_kernel() -> None:
     message = struct.pack("=IHHII", 16 + len(payload), 2, 0x300, 7, 0) + payload
     (header,) = split_messages(message)
     refusal = read_answer(message, header)
-    assert refusal == Refusal(22, "Requested mode not found")
+    assert refusal == NetlinkRefusal(22, "Requested mode not found")
     assert str(refusal.to_error("add SA 1")) == "add SA 1: Invalid argument (Requested mode not found)"
 
 
 def test_refusal_for_want_of_a_capability_names_it() -> None:
-    error = Refusal(1, "").to_error("cannot list SAs")
+    error = NetlinkRefusal(1, "").to_error("cannot list SAs")
     assert str(error).endswith("CAP_NET_ADMIN is needed in this network namespace")
     assert error.errno == 1
 

@@ -20,7 +20,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     Encapsulation,
     LifetimeCurrent,
     Mark,
-    MessageType,
     Mode,
     ReplayState,
     ReplayStateEsn,
@@ -30,6 +29,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     UserSaId,
     UserSaInfo,
     UserTemplate,
+    XfrmMessageType,
     pack_address,
 )
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, GCM_KEY, INNER
@@ -139,7 +139,7 @@ OURS: list[tuple[tuple[Any, ...], list[tuple[str, Any]]]] = [
 @pytest.mark.parametrize("index", range(len(OURS)), ids=[vector.command for vector in VECTORS])
 def test_message_equals_that_of_iproute2(index: int) -> None:
     vector, (body, attributes) = VECTORS[index], OURS[index]
-    message = encode(MessageType(vector.message_type), body, attributes, flags=vector.flags & NLM_F_ACK)
+    message = encode(XfrmMessageType(vector.message_type), body, attributes, flags=vector.flags & NLM_F_ACK)
     assert message[16:].hex() == vector.payload.hex()
     length, message_type, flags, sequence, port = struct.unpack_from("=IHHII", message)
     assert (length, message_type, flags) == (len(message), vector.message_type, vector.flags)
@@ -148,7 +148,7 @@ def test_message_equals_that_of_iproute2(index: int) -> None:
 
 def test_sequence_numbers_of_an_esn_sa() -> None:
     message = encode(
-        MessageType.NEWAE,
+        XfrmMessageType.NEWAE,
         AeventId(
             destination=pack_address(CLIENT),
             spi=SPI,
@@ -177,7 +177,7 @@ def test_sequence_numbers_of_an_esn_sa() -> None:
 
 
 def test_sequence_numbers_of_a_legacy_sa() -> None:
-    message = encode(MessageType.NEWAE, AeventId(), [("XFRMA_REPLAY_VAL", ReplayState(1, 2, 0x80000003))])
+    message = encode(XfrmMessageType.NEWAE, AeventId(), [("XFRMA_REPLAY_VAL", ReplayState(1, 2, 0x80000003))])
     assert message[64:].hex() == "10000a00010000000200000003000080"
 
 
@@ -187,7 +187,7 @@ def test_decoded_message_encodes_to_the_same_bytes(vector: Vector) -> None:
     decoded = MESSAGE_CLASSES[vector.message_type](header + vector.payload)
     decoded.decode()
     attributes = [(slot[0], slot[1]) for slot in decoded["attrs"]]
-    again = encode(MessageType(vector.message_type), decoded["body"], attributes)
+    again = encode(XfrmMessageType(vector.message_type), decoded["body"], attributes)
     assert again[16:].hex() == vector.payload.hex()
 
 

@@ -6,14 +6,20 @@ import time
 
 import trio
 
-from gossipsa.backends.kernel.backend import PacketLimitReached, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.backend import SaExpireEvent, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, split_messages
 from gossipsa.backends.kernel.xfrm.preload import COMMON_CIPHERS, preload_ciphers
 from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
-from gossipsa.backends.kernel.xfrm.uapi import Group, MessageType, UserSaInfo, UserSaInfoField, pack_address
+from gossipsa.backends.kernel.xfrm.uapi import (
+    Group,
+    UserSaInfo,
+    UserSaInfoField,
+    XfrmMessageType,
+    pack_address,
+)
 from gossipsa.ipsec.replay_window import ReplayWindow
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, cbc_sa, gcm_sa
@@ -173,11 +179,11 @@ async def test_lost_events_lead_to_a_listing(real_rig: XfrmRig) -> None:
         other = UserSaInfo(
             destination=pack_address(CLIENT), spi=b"\0\0\x60\1", family=socket.AF_INET, source=bytes(16)
         )
-        expire = encode(MessageType.EXPIRE, other)
+        expire = encode(XfrmMessageType.EXPIRE, other)
         with RequestSocket(NETLINK_XFRM, timeout_s=5) as requests:
             await requests.execute([bytearray(expire) for _ in range(200)])
         with trio.fail_after(5):
-            assert await kernel.limit_events().receive() == PacketLimitReached(reached, hard=False)
+            assert await kernel.limit_events().receive() == SaExpireEvent(reached, hard=False)
         assert kernel.counters.event_overflows >= 1
         assert kernel.counters.failed_resyncs == 0
 

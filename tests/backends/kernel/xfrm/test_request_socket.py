@@ -10,9 +10,15 @@ import trio
 from trio.testing import MockClock
 
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NETLINK_ROUTE, NETLINK_XFRM, NLM_F_REQUEST, Refusal
+from gossipsa.backends.kernel.xfrm.netlink import (
+    HEADER,
+    NETLINK_ROUTE,
+    NETLINK_XFRM,
+    NLM_F_REQUEST,
+    NetlinkRefusal,
+)
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.uapi import MessageType, UserSaId
+from gossipsa.backends.kernel.xfrm.uapi import UserSaId, XfrmMessageType
 
 ASK = """
 import trio
@@ -47,21 +53,21 @@ def wrong_length(message: bytearray) -> bytearray:
 async def test_kernel_that_keeps_silent_is_a_timeout(autojump_clock: MockClock) -> None:
     with RequestSocket(NETLINK_XFRM, timeout_s=5) as requests:
         started = trio.current_time()
-        (answer,) = await requests.execute([wrong_length(encode(MessageType.GETSA, UserSaId()))])
-        assert isinstance(answer, Refusal)
+        (answer,) = await requests.execute([wrong_length(encode(XfrmMessageType.GETSA, UserSaId()))])
+        assert isinstance(answer, NetlinkRefusal)
         assert answer.errno == errno.ETIMEDOUT
         assert trio.current_time() - started == pytest.approx(5)
 
 
 async def test_late_answers_are_not_taken_for_others(autojump_clock: MockClock) -> None:
     with RequestSocket(NETLINK_XFRM, timeout_s=5) as requests:
-        silent = wrong_length(encode(MessageType.GETSA, UserSaId()))
-        refused, unanswered = await requests.execute([encode(MessageType.DELSA, UserSaId()), silent])
+        silent = wrong_length(encode(XfrmMessageType.GETSA, UserSaId()))
+        refused, unanswered = await requests.execute([encode(XfrmMessageType.DELSA, UserSaId()), silent])
         assert refused is not None
         assert refused.errno in (errno.EPERM, errno.ESRCH)
         assert unanswered is not None
         assert unanswered.errno == errno.ETIMEDOUT
-        batch = [encode(MessageType.DELSA, UserSaId()) for _ in range(700)]
+        batch = [encode(XfrmMessageType.DELSA, UserSaId()) for _ in range(700)]
         answers = await requests.execute(batch)
         assert {answer.errno for answer in answers if answer} <= {errno.EPERM, errno.ESRCH}
         assert None not in answers
@@ -70,8 +76,8 @@ async def test_late_answers_are_not_taken_for_others(autojump_clock: MockClock) 
 async def test_cancelled_request_does_not_disturb_the_next() -> None:
     with RequestSocket(NETLINK_XFRM, timeout_s=5) as requests:
         with trio.move_on_after(0):
-            await requests.execute([encode(MessageType.DELSA, UserSaId())])
-        answers = await requests.execute([encode(MessageType.DELSA, UserSaId())])
+            await requests.execute([encode(XfrmMessageType.DELSA, UserSaId())])
+        answers = await requests.execute([encode(XfrmMessageType.DELSA, UserSaId())])
         assert answers[0] is not None
         assert answers[0].errno in (errno.EPERM, errno.ESRCH)
 

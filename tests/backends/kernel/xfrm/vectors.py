@@ -4,7 +4,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.backends.kernel.xfrm.uapi import Attribute
+from gossipsa.backends.kernel.xfrm.uapi import XfrmAttribute
 
 
 class Vector(NamedTuple):
@@ -30,6 +30,6 @@ def read_vectors() -> list[Vector]:
 
 def _with_bitmap(payload: bytes) -> bytes:
     """Put in the bitmap of zeros that iproute2 leaves out, which the kernel allows in NEWSA alone."""
-    short = struct.pack("=HH6I", 28, Attribute.REPLAY_ESN_VAL, 2, 0, 0, 0, 0, 64)
-    whole = struct.pack("=HH", 36, Attribute.REPLAY_ESN_VAL) + short[4:] + bytes(8)
+    short = struct.pack("=HH6I", 28, XfrmAttribute.REPLAY_ESN_VAL, 2, 0, 0, 0, 0, 64)
+    whole = struct.pack("=HH", 36, XfrmAttribute.REPLAY_ESN_VAL) + short[4:] + bytes(8)
     return payload.replace(short, whole)
