@@ -1,9 +1,9 @@
 """Carries out the core's effects on a simulated host.
 
 Effects on clients are passed to the daemon's own procedures (`ClientInstaller`, `ClientKeeper` and
-`SequenceNumberFence`), which run against a simulated kernel and IKE daemon. The driver only decides when they run:
-in order for each client, after a random delay, one client per batch. If the process dies, a procedure stops
-where it is and the host keeps whatever it had changed.
+`SequenceNumberFence`), which run against a simulated kernel and IKE daemon. The driver only decides when they
+run: in order for each client, after a random delay, one client per batch. If the process dies, a procedure
+stops where it is and the host keeps whatever it had changed.
 """
 
 from __future__ import annotations

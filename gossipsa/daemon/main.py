@@ -207,9 +207,9 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
     """The kernel that the configuration asks for. Raises KernelError."""
     # Each loads much that the other does without.
     if configuration.xfrm is None:
-        from gossipsa.backends.kernel.memory import (
-            MemoryKernelSettings,  # noqa: PLC0415
-            open_memory_kernel,  # noqa: PLC0415
+        from gossipsa.backends.kernel.memory import (  # noqa: PLC0415
+            MemoryKernelSettings,
+            open_memory_kernel,
         )
 
         listen = Endpoint(configuration.gateway.ike_addresses[0], configuration.gateway.ike_port)

@@ -13,10 +13,10 @@ from gossipsa.cli import main
 from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.report import ClientReport, ConnectionReport
 from tests.cli.test_cli import (
-    STATUS,  # noqa: F401
+    STATUS,
     config,  # noqa: F401
-    daemon_answering,  # noqa: F401
-    enrol,  # noqa: F401
+    daemon_answering,
+    enrol,
 )
 from tests.reference.json_shapes import assert_documented
 

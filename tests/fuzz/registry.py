@@ -45,13 +45,13 @@ NOT_DECODERS = {
     "gossipsa.wire.handshake:Handshake.open_hello": "a protocol",
     "gossipsa.wire.handshake:HeardHello.answer": "a protocol",
     "gossipsa.wire.handshake:PendingHello.accept": "a protocol",
-    "gossipsa.ipsec.cipher_suite:CipherSuite.open": "opens what IKE and ESP targets seal; decodes nothing",
-    "gossipsa.backends.kernel.memory_sad:MemorySad.open_inbound": "looks an SA up; ESP targets open the packet",
+    "gossipsa.ipsec.cipher_suite:CipherSuite.open": "decodes nothing",
+    "gossipsa.backends.kernel.memory_sad:MemorySad.open_inbound": "only looks an SA up",
     "gossipsa.backends.kernel.xfrm.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
-    "gossipsa.backends.kernel.xfrm.uapi:StructField.decode_from": "used by tests to read back what was encoded",
+    "gossipsa.backends.kernel.xfrm.uapi:StructField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm.uapi:_AlgorithmField.decode_from": "used by tests to read back",
-    "gossipsa.core.addresses.paths:Paths.hear": "looks at a message as `ike-sign-of-life` does",
+    "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",
     "gossipsa.core.failover.redirect:Redirect.hear": "opens by `open_message`, and never raises",
 }
 """Functions that the search finds, with the reason why no target runs them."""

@@ -1,7 +1,7 @@
 """Checks that the other end of the HA link is charon.
 
-This is the second line of defence, for hosts without the guard in `gossipsa.backends.ha_guard`. charon runs on without
-its `ha` plugin if another process has its port, so a VICI connection alone proves nothing.
+This is the second line of defence, for hosts without the guard in `gossipsa.backends.ha_guard`. charon runs
+on without its `ha` plugin if another process has its port, so a VICI connection alone proves nothing.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The UDP socket towards charon's HA plugin, which carries keys in the clear over loopback.
 
 Both ends are bound and connected, so each accepts datagrams only from the other's address. A supervisor may
-pass the socket in; charon's messages then wait in it while gossipsa is not running. `gossipsa.backends.ha_guard` and
-`ha_peer` keep other users from either address.
+pass the socket in; charon's messages then wait in it while gossipsa is not running.
+`gossipsa.backends.ha_guard` and `ha_peer` keep other users from either address.
 """
 
 from __future__ import annotations

@@ -738,7 +738,8 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         self.installed.end_ownership()
 
     def enter(self, state: State, cause: Event) -> None:
-        """Only for `ClientContexts`, which follows the transition table. The same holds for the next three methods."""
+        """Only for `ClientContexts`, which follows the transition table. The same holds for the next three
+        methods."""
         self.state, self.cause = state, cause
 
     def begin_takeover(self, attempt: Attempt) -> None:

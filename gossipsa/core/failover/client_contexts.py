@@ -1,7 +1,8 @@
 """Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
-A part that learns something about a client fires an event. `ClientContexts` makes the transition and calls the actions
-that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that changed.
+A part that learns something about a client fires an event. `ClientContexts` makes the transition and calls
+the actions that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that
+changed.
 """
 
 from __future__ import annotations
@@ -42,7 +43,8 @@ class Due(IntEnum):
     UNTAKEN = auto()
     """core/failover/used_message_ids.py: it is sent again what it has yet to take of our requests."""
     UNANSWERED = auto()
-    """core/failover/message_id_sync.py: it has not answered our IKE daemon, and is sent what it may have missed."""
+    """core/failover/message_id_sync.py: it has not answered our IKE daemon, and is sent what it may have
+    missed."""
     IGNORED = auto()
     """core/failover/message_id_sync.py: our IKE daemon is told of a request of it that it does not take."""
     CEILING = auto()

@@ -15,8 +15,8 @@ target gives up, or falls silent, the client is called back: calls_back.py.
 
 A client may rekey at its old gateway between the target's install and its own answer. If word of that
 reaches the target before the answer, the target installs the client anew before it lets anything through
-(core/failover/installing.py). What is not closed: word that comes after the answer, and a rekey of the IKE_SA.
-Such a client is out of step with the target until it gives its IKE_SA up; the latter is reported as
+(core/failover/installing.py). What is not closed: word that comes after the answer, and a rekey of the
+IKE_SA. Such a client is out of step with the target until it gives its IKE_SA up; the latter is reported as
 `handover-out-of-step`.
 """
 

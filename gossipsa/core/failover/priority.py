@@ -1,12 +1,13 @@
 """In which order the replicas of a dead gateway's clients begin with them.
 
-`TakeoverPriority`: of the replicas that live, the nearest to the client's gateway takes over (rule R4). Clients of a
-service address are taken over with it. Most of them hear nobody else, and to call them from elsewhere would
-only keep them from the gateway that has their address.
+`TakeoverPriority`: of the replicas that live, the nearest to the client's gateway takes over (rule R4).
+Clients of a service address are taken over with it. Most of them hear nobody else, and to call them from
+elsewhere would only keep them from the gateway that has their address.
 
-`PendingTakeovers`: the clients of one dead gateway with which nothing has been done here. Those with the same replicas
-wait together, however many they are: a replica before us that is at work goes on with all of them. Of very
-many clients each replica has a share, if they are near each other: the last client waits half as long.
+`PendingTakeovers`: the clients of one dead gateway with which nothing has been done here. Those with the same
+replicas wait together, however many they are: a replica before us that is at work goes on with all of them.
+Of very many clients each replica has a share, if they are near each other: the last client waits half as
+long.
 
 `InstallQueue`: those that have begun; who was active last comes first. Of a client that sends, somebody
 notices that nothing comes back; one that sleeps may sleep on.

@@ -28,8 +28,8 @@ It is being moved by plan, or called back (`moves`):
     leaving      the target owns the client, and our SAs carry what is still sent through us until it serves
     recalling    the client may have obeyed a gateway that does not serve it, and is told to stay
 
-Only `ClientContexts` changes a state. TRANSITIONS gives the next state for each event; an event that is not listed for
-a state is ignored there. ACTIONS, below it, gives the methods that run in each state.
+Only `ClientContexts` changes a state. TRANSITIONS gives the next state for each event; an event that is not
+listed for a state is ignored there. ACTIONS, below it, gives the methods that run in each state.
 """
 
 from __future__ import annotations
@@ -242,7 +242,8 @@ IN_MOVE = AT_TARGET | {State.CHOSEN, State.LEAVING, State.RECALLING}
 
 class Actions(NamedTuple):
     """What runs in one state. "claims._claim" is the method `_claim` of the part that called
-    `ClientContexts.attach(self, "claims")`. The methods are named in text because their modules import this one."""
+    `ClientContexts.attach(self, "claims")`. The methods are named in text because their modules import this
+    one."""
 
     enter: str | None = None
     """Runs when a client enters the state, unless `enter_from` lists the previous state."""

@@ -87,7 +87,9 @@ _SUMMARIES = {
     IneligibleReason.NOT_ENCAPSULATED: "without UDP encapsulation, which standbys behind a NAT need",
     IneligibleReason.LIBIPSEC: "whose gateway or standby uses charon's kernel-libipsec plugin",
     IneligibleReason.NO_HA_PLUGIN: "whose standbys run charon without the ha plugin",
-    IneligibleReason.UNKNOWN_ADDRESS: "connected to an address that is neither an IKE address nor a service address",
+    IneligibleReason.UNKNOWN_ADDRESS: (
+        "connected to an address that is neither an IKE address nor a service address"
+    ),
     IneligibleReason.BEHIND_NAT: "behind a NAT, with neither a service address nor the client agent",
     IneligibleReason.NOT_CHECKED: "whose copies no standby has checked",
     IneligibleReason.OTHER: "for other reasons",

@@ -61,7 +61,8 @@ class IkeDaemonStarted(Input, frozen=True):
     resumed: bool
     """True if it is the same process as before and still holds its clients."""
     obstacle: str = ""
-    """Why no client of this IKE daemon can fail over, as `IneligibleReason.because` words it; empty if they can."""
+    """Why no client of this IKE daemon can fail over, as `IneligibleReason.because` words it; empty if they
+    can."""
 
 
 class IkeDaemonStopped(Input, frozen=True):

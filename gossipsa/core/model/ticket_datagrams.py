@@ -1,6 +1,7 @@
 """What a client's helper and gateways say to each other about tickets.
 
-The datagrams pass where IKE passes and concern no IKE daemon, as those of open doors do (core/model/pinhole_datagrams.py):
+The datagrams pass where IKE passes and concern no IKE daemon, as those of open doors do
+(core/model/pinhole_datagrams.py):
 
     | SPI of the responder | SPI of the initiator | 46 | 0x20 | 37 | flags | ESP SPI | length |
     | kind | 0 | length | body |

@@ -1,8 +1,8 @@
 """Gossip: updates are piggybacked on outgoing packets, least often sent first, a limited number of times.
 
 This is the infection-style dissemination of SWIM (DSN 2002), section 4.1. `PiggybackQueue` holds the pending
-updates. `GossipOutbox` collects the messages of one turn into a packet per receiver, and fills the remaining space
-with updates.
+updates. `GossipOutbox` collects the messages of one turn into a packet per receiver, and fills the remaining
+space with updates.
 """
 
 from __future__ import annotations

@@ -301,7 +301,8 @@ class RequestSocket(NetlinkSocket):
     async def _converse(
         self, data: bytes | bytearray, take: Callable[[memoryview, NetlinkMessage], bool]
     ) -> NetlinkRefusal | None:
-        """Send, then pass responses to `take` until it returns True. Returns a `NetlinkRefusal` on failure."""
+        """Send, then pass responses to `take` until it returns True. Returns a `NetlinkRefusal` on
+        failure."""
         await self._yield_if_due()
         try:
             try:
