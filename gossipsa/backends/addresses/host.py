@@ -1,11 +1,11 @@
-"""The addresses of this host's interfaces: listed, added, taken away.
+"""Lists, adds and removes the addresses of this host's interfaces, and their host routes.
 
-A service address has a prefix of its full length: it makes no network, and the kernel does not choose it for
-what the host itself sends. With IPv6 it is deprecated from the start for the same reason, and nobody is asked
-whether it is free (`nodad`): that would take a second, and who holds it is decided elsewhere.
+A service address is added as a /32 or /128, so that it creates no network route and the kernel does not pick
+it as a source address. For the same reason, an IPv6 address is marked deprecated. Duplicate address detection
+is off (`nodad`), because it takes a second and the mesh has already decided which gateway holds the address.
 
-Its metric falls each time it changes hands. So a routing daemon can say which of two announcements is the
-newer one, and a gossipsa that starts anew finds under which epoch the host has it.
+The address's metric decreases each time it moves. Routers can thus prefer the newer of two announcements, and
+a restarted gossipsa can recover the epoch in which the host took the address.
 """
 
 from __future__ import annotations
@@ -49,12 +49,12 @@ _IFF_UP = 1
 _RTN_UNICAST = 1
 _SCOPE_LINK, _SCOPE_NOWHERE = 253, 255
 METRIC_FIRST = 10_000_000
-"""Fits the 24 bits of OSPF."""
+"""The metric at epoch 0. It fits OSPF's 24 bits."""
 _METRIC_LAST = 1_000_000
 
 
 def metric_of(epoch: Epoch) -> int:
-    """The lower, the newer; never one that routes to clients have."""
+    """Return the metric for an epoch: lower for newer epochs, and outside the range of client routes."""
     return max(METRIC_FIRST - epoch.counter, _METRIC_LAST)
 
 
@@ -64,17 +64,17 @@ class PlacedAddress(NamedTuple):
     address: IpAddress
     interface: int
     has_network: bool
-    """False for one that stands alone, as service addresses do."""
+    """False for a /32 or /128 address, such as a service address."""
     metric: int
 
     @property
     def counter(self) -> int:
-        """Of the epoch under which it was taken; 0 for one that somebody else added."""
+        """The counter of the epoch in which the address was taken; 0 if gossipsa did not add it."""
         return METRIC_FIRST - self.metric if _METRIC_LAST <= self.metric <= METRIC_FIRST else 0
 
 
 class HostAddresses:
-    """Works on the addresses of all interfaces by way of a request socket."""
+    """Manages the host's addresses through an rtnetlink socket."""
 
     def __init__(self, *, timeout_s: float = 5.0) -> None:
         self._requests = RequestSocket(NETLINK_ROUTE, timeout_s=timeout_s)
@@ -83,19 +83,19 @@ class HostAddresses:
         self._requests.close()
 
     async def listed(self) -> list[PlacedAddress]:
-        """All that there are, whatever they are for. Raises KernelError."""
+        """Return all addresses of the host. Raises KernelError."""
         request = HEADER.pack(HEADER.size + _IFADDRMSG.size, _RTM_GETADDR, NLM_F_REQUEST, 0, 0)
         return await self._requests.dump(
             bytearray(request + bytes(_IFADDRMSG.size)), _decode, what="cannot list addresses"
         )
 
     async def among(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
-        """Those of these addresses that are there. Raises KernelError."""
+        """Return the candidates that the host has. Raises KernelError."""
         listed = {placed.address: placed for placed in await self.listed()}
         return tuple(listed[address] for address in candidates if address in listed)
 
     async def interface_towards(self, address: IpAddress) -> int:
-        """The interface in whose network an address lies. Raises KernelError if there is none."""
+        """Return the index of the interface whose network contains an address. Raises KernelError."""
         (found,) = await self._requests.ask([encode_lookup(address)], decode_next_hop)
         if isinstance(found, NetlinkRefusal) or found.gateway is not None:
             raise KernelError(
@@ -105,7 +105,7 @@ class HostAddresses:
         return found.interface_index
 
     async def add(self, address: IpAddress, interface: int, epoch: Epoch) -> None:
-        """The kernel makes no route for it. Raises KernelError."""
+        """Add an address to an interface, without a prefix route. Raises KernelError."""
         refusal = await self._execute(_RTM_NEWADDR, address, interface, metric=metric_of(epoch))
         if refusal is not None and refusal.errno != errno.EEXIST:
             raise refusal.to_error(f"cannot add {address}")
@@ -127,7 +127,7 @@ class HostAddresses:
             raise
 
     async def remove(self, address: IpAddress) -> None:
-        """From whatever interface has it. Raises KernelError."""
+        """Remove an address from every interface that has it. Raises KernelError."""
         for placed in await self.listed():
             if placed.address == address:
                 refusal = await self._execute(_RTM_DELADDR, address, placed.interface)
@@ -135,7 +135,7 @@ class HostAddresses:
                     raise refusal.to_error(f"cannot remove {address}")
 
     async def make_device(self, name: str) -> None:
-        """A dummy device that is up, if there is none yet. Raises KernelError."""
+        """Create a dummy device unless it exists, and bring it up. Raises KernelError."""
         message = ifinfmsg()
         message["header"]["type"] = _RTM_NEWLINK
         message["header"]["flags"] = NLM_F_REQUEST | NLM_F_CREATE
@@ -152,7 +152,7 @@ class HostAddresses:
     async def route(
         self, address: IpAddress, interface: int, *, protocol: int, table: int, metric: int
     ) -> None:
-        """Have one route to an address, for a routing daemon to announce. Raises KernelError."""
+        """Replace the host route to an address, which a routing daemon announces. Raises KernelError."""
         await self.unroute(address, protocol=protocol, table=table)
         message = _route(_RTM_NEWROUTE, address, protocol=protocol, table=table)
         message["header"]["flags"] |= NLM_F_CREATE | NLM_F_REPLACE
@@ -165,9 +165,9 @@ class HostAddresses:
             raise refusal.to_error(f"cannot add a route to {address}")
 
     async def unroute(self, address: IpAddress, *, protocol: int, table: int) -> None:
-        """Take away whatever routes of ours lead to an address alone. Raises KernelError."""
+        """Delete all of gossipsa's host routes to an address. Raises KernelError."""
         while True:
-            # Without a metric the first one of the protocol goes.
+            # Without a metric, each request deletes the first route of this protocol.
             message = _route(_RTM_DELROUTE, address, protocol=protocol, table=table)
             message["scope"] = _SCOPE_NOWHERE
             message.encode()
@@ -201,7 +201,7 @@ class HostAddresses:
 
 
 def interface_index(name: str) -> int:
-    """Raises KernelError."""
+    """Return the index of a named interface. Raises KernelError."""
     try:
         return socket.if_nametoindex(name)
     except OSError as error:
@@ -225,7 +225,7 @@ def _decode(buffer: bytes | bytearray | memoryview, start: int, end: int) -> Pla
         kind: bytes(buffer[value:value_end])
         for kind, value, value_end in split_attributes(buffer, start + _IFADDRMSG.size, end)
     }
-    # On a point-to-point link IFA_ADDRESS is the other end's.
+    # On a point-to-point link, IFA_ADDRESS is the peer's address.
     packed = values.get(_IFA_LOCAL, values.get(_IFA_ADDRESS))
     if packed is None or family not in (socket.AF_INET, socket.AF_INET6):
         return None

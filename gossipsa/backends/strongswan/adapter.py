@@ -1,7 +1,7 @@
-"""Charon as an `IkeDaemon`: gives it clients, activates and takes them, and tells of those it has.
+"""Implements `IkeDaemon` for charon: imports, activates, rekeys and deletes clients, and reports changes.
 
-What was imported is not announced again by charon, so that the table of clients is told of it here; later
-rekeys of imported clients are announced as everybody's are.
+charon does not announce imported SAs, so the adapter adds them to the client table itself. charon announces
+their later rekeys like those of any other client.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ logger = logging.getLogger(__name__)
 
 _CONNECTIONS_POLL_S = 0.05
 _CHECKS_A_TURN = 50
-"""Some 50 us each: nothing else waits for long."""
+"""How many clients to check before yielding to other tasks, at about 50 us each."""
 
 
 class Charon:
-    """The charon beside us. Build with `open`, then `run`."""
+    """The adapter for the local charon. Create it with `open`, then start `run`."""
 
     def __init__(
         self,
@@ -65,7 +65,7 @@ class Charon:
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
         self._passive: set[ClientId] = set()
-        """Those that were imported, and are yet to be activated."""
+        """Clients that were imported but are not active yet."""
         self._pools = AddressPools(
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
@@ -79,7 +79,7 @@ class Charon:
         limits: TableLimits | None = None,
         needs_kernel_sas: bool = False,
     ) -> Charon:
-        """Open the HA socket, so that nothing is lost from here on.
+        """Open the HA socket, so that charon's messages are queued from now on.
 
         Args:
             inherited: an HA socket bound and connected by a supervisor; None to open one as the settings say.
@@ -99,7 +99,7 @@ class Charon:
 
     @property
     def counters(self) -> dict[str, int]:
-        """What was left aside or went wrong, by name."""
+        """Counts of errors and ignored messages, by name."""
         neglected = {f"neglected_{why.name.lower()}": count for why, count in self._table.neglected.items()}
         return {
             **self._follower.counters,
@@ -111,15 +111,15 @@ class Charon:
 
     @property
     def heeds_expiry(self) -> bool:
-        """As at each rekey by its own configuration."""
+        """True: charon rekeys an SA on the kernel's soft expiry, as it does for its own lifetimes."""
         return True
 
     def events(self) -> trio.MemoryReceiveChannel[IkeDaemonEvent]:
-        """Return the one channel of events. Of each client it holds the latest event only."""
+        """Return the event channel. Queued events of a client are replaced by newer ones."""
         return self._follower.outbox.receive
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Follow charon until cancelled; survives its restarts, and closes the HA socket in the end."""
+        """Track charon, across its restarts, until cancelled. Closes the HA socket on exit."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._pools.run)
@@ -128,7 +128,7 @@ class Charon:
             self._socket.close()
 
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Wait, for `connections_wait_ns` at most, until charon has loaded the clients' connections."""
+        """Wait up to `connections_wait_ns` after connecting to charon for the clients' connections."""
         wanted = {client.state.ike_sa.connection for client in clients}
         try:
             loaded = await self._loaded_connections(self._follower.session, wanted)
@@ -146,9 +146,9 @@ class Charon:
         )
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Tell whether charon could take these clients as it is configured now.
+        """Check whether charon, as it is configured now, could serve each client.
 
-        CharonUnavailableError if it cannot be asked: that says nothing about the client.
+        The answer CharonUnavailableError means that charon could not be asked, not that the client is unfit.
         """
         try:
             session = self._follower.session
@@ -174,9 +174,9 @@ class Charon:
         return tuple(answers)
 
     def local_addresses(self) -> tuple[IpAddress, ...]:
-        """The gateway's own addresses in charon's connections, as far as they are given as such.
+        """Return the literal local addresses of charon's IKEv2 connections.
 
-        None while charon is away. They change with MeansChanged.
+        The result is empty while charon is down. A `MeansChanged` event signals that it may have changed.
         """
         connections = self._follower.session.connections if self._follower.is_up else None
         return tuple(
@@ -189,7 +189,7 @@ class Charon:
         )
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Put clients into charon, passive. Answers per client; a refusal never stops the others."""
+        """Import clients as passive. Returns one answer per client; a refusal does not affect the others."""
         self._follower.start_reading()
         async with self._follower.changing:
             answers = [_follow(each, self._table.adopt) for each in clients]
@@ -202,15 +202,15 @@ class Charon:
                 if answer is not None:
                     self._table.forget(clients[number].client)
                 if isinstance(answer, CharonUnavailableError):
-                    # It may have been told already, and take the client when it wakes up.
+                    # charon may already have the import queued, and install it when it resumes.
                     self._follower.owe(delete_messages(clients[number].state))
         self._report("import", answers)
         return tuple(answers)
 
     async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
-        """Let charon answer for imported clients, all with one flip of a segment.
+        """Activate imported clients with one segment flip, so that charon answers their requests.
 
-        Those for whom it answers already only get the message ID.
+        Clients that are already active only get their message ID set.
         """
         answers: list[Answer] = []
         async with self._follower.changing:
@@ -237,9 +237,9 @@ class Charon:
         return tuple(answers)
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
-        """Set message IDs of clients' next requests.
+        """Set the message ID that charon expects in each client's next request.
 
-        What charon has taken since is not undone: what it said last is read first.
+        Reads charon's pending HA messages first, so as not to undo requests that it has processed since.
         """
         answers: list[Answer] = []
         messages = []
@@ -267,7 +267,7 @@ class Charon:
         return tuple(answers)
 
     async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
-        """Drop clients from charon, and their kernel SAs, without a word to them."""
+        """Delete clients and their kernel SAs from charon, without notifying the clients."""
         async with self._follower.changing:
             states = {client: self._table.state(client) for client in clients}
             held = {client: state for client, state in states.items() if state is not None}
@@ -292,12 +292,12 @@ class Charon:
         )
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
-        """Follow clients that charon holds from before our start; return those that it does hold.
+        """Track clients that charon had before gossipsa started, and return those that it still has.
 
-        What charon sent meanwhile is read first, so that a client that was rekeyed is found. Passive IKE_SAs
-        are left from an import that an earlier instance did not finish. They are deleted even if a record
-        names them, because their SAs may still count from zero. Established IKE_SAs without a record are
-        requested again, which makes charon rekey all its CHILD_SAs.
+        Pending HA messages are read first, so that a client that was rekeyed meanwhile is found. Passive
+        IKE_SAs are left from an import that an earlier instance did not finish. They are deleted even if a
+        record names them, because their SAs may still count from zero. Established IKE_SAs without a record
+        trigger a resync, which makes charon rekey all its CHILD_SAs.
         """
         held: list[ClientId] = []
         async with self._follower.changing:
@@ -326,7 +326,7 @@ class Charon:
         return tuple(held)
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
-        """Lease none of these virtual addresses. Raises IkeDaemonError."""
+        """Keep charon from leasing these virtual IPs. Raises IkeDaemonError."""
         await self._pools.keep(addresses)
 
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
@@ -339,7 +339,7 @@ class Charon:
         )
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
-        """Ask charon to rekey the CHILD_SAs that were there before we listened. Raises IkeDaemonError."""
+        """Ask charon to rekey the client's CHILD_SAs that the table lacks. Raises IkeDaemonError."""
         state, session = self._known(client), self._follower.session
         listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)
         known = {child.inbound_spi for child in state.children}
@@ -372,7 +372,7 @@ class Charon:
         session = self._follower.session
         number = number_in(session)
         if number is not None:
-            # A client that was put in anew since it was listed has other numbers.
+            # The cached ID is stale if the client was imported again since the listing.
             with suppress(CharonRefusedError):
                 await session.commands.request("rekey", {argument: number})
                 return
@@ -403,7 +403,7 @@ class Charon:
             return (error,) * len(states)
 
     async def _loaded_connections(self, session: CharonSession, wanted: set[str]) -> Connections:
-        """List charon's connections; one that has just started gets time to load those that are wanted."""
+        """List charon's connections, giving a newly started charon time to load the wanted ones."""
         connections = self._follower.recent_configuration(session)
         if not wanted <= connections.keys():
             connections = await self._follower.look_at_configuration(session)
@@ -416,7 +416,7 @@ class Charon:
     async def _activate(
         self, activations: Sequence[Activation], chosen: set[ClientId]
     ) -> dict[IkeSpis, IkeDaemonError]:
-        """Activate; return why for those that are not active."""
+        """Activate IKE_SAs, and return an error for each one that is not active."""
         if not activations:
             return {}
         try:
@@ -448,7 +448,7 @@ class Charon:
         return sa if sa is not None and sa.state == PASSIVE and client not in self._passive else None
 
     def _is_held(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]) -> bool:
-        """True if charon has a client. An IKE_SA that was made while it listed may be in no list."""
+        """True if charon has the client. An IKE_SA created during the listing may be missing from it."""
         spis = self._table.ike_sa_of(client)
         return spis is not None and (spis in listed or spis not in before)
 
@@ -460,7 +460,7 @@ class Charon:
 
     async def _delete(self, messages: Iterable[HaMessage], session: CharonSession) -> None:
         datagrams = encode_in_each(messages, session.wire_formats)
-        # Deletes may come twice.
+        # Deletions are idempotent, so they may be repeated.
         await self._follower.sender.send_until_read(datagrams)
 
     def _report(self, what: str, answers: Sequence[Answer]) -> None:
@@ -479,7 +479,7 @@ def _follow(each: ImportClient, take: Callable[[ClientId, ClientState], None]) -
 
 
 async def _ask_for_numbers(session: CharonSession, connection: str) -> None:
-    """Of all SAs of a connection at once: many clients are rekeyed after a takeover, and a list is dear."""
+    """Cache the unique IDs of a connection's SAs, so that the rekeys after a takeover share a listing."""
     listed = await session.listing.ike_sas(connection=connection)
     session.ike_sas = {sa.spis: sa.unique_id for sa in listed.values()}
     session.children = {child.inbound_spi: child.unique_id for sa in listed.values() for child in sa.children}

@@ -1,7 +1,7 @@
-"""XFRM messages as pyroute2 message classes: the schema of everything that gossipsa tells the kernel.
+"""The layouts of the XFRM messages that gossipsa sends, as pyroute2 message classes, and their encoder.
 
-The names of attributes are those of the header. Dumps are not decoded with these classes but by
-`sa_record`, ten times faster and without touching keys.
+Attributes have the names of the kernel's header. Dumps are decoded by `sa_record` instead, which is ten times
+faster and does not read keys.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
 
 
 class _XfrmMessage(nlmsg):  # type: ignore[misc]
-    """Attributes are shared by all messages of the family."""
+    """Base class with the attributes that all XFRM messages share."""
 
     __slots__ = ()
     prefix = "XFRMA_"
@@ -137,7 +137,7 @@ MESSAGE_CLASSES: dict[int, type[nlmsg]] = {
 
 
 class _PlainField:
-    """A value that `struct` knows, in the way of `StructField`."""
+    """Packs a simple `struct` value, with the interface of `StructField`."""
 
     def __init__(self, layout: str) -> None:
         self._pack = struct.Struct(layout).pack
@@ -166,7 +166,7 @@ def encode(
 ) -> bytearray:
     """Build a request. Its sequence number is filled in by the socket that sends it.
 
-    The classes above say how, and pyroute2 would make the same bytes of them in ten times as long.
+    This follows the layouts above, and produces the same bytes as pyroute2 in a tenth of the time.
 
     Args:
         body: the NamedTuple of `uapi` that the message starts with.
