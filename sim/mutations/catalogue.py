@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+from gossipsa.backends.install.served_clients import ServedClients
 from gossipsa.core.failover import conflict, redirect
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.client_context import ClientContext
@@ -309,7 +310,12 @@ MUTATIONS = (
         where=_LEAVE_AND_DIE,
         checker="OutagesAreShort",
         plant=lambda: both(
-            patched(OwnedIndex, "of_peer", lambda *_: ()), patched(RecordStore, "predecessors", lambda *_: ())
+            both(
+                patched(OwnedIndex, "of_peer", lambda *_: ()),
+                patched(RecordStore, "predecessors", lambda *_: ()),
+            ),
+            # The installer would refuse the client too, because its address is in use.
+            patched(ServedClients, "user_of", lambda *_, **__: None),
         ),
     ),
     Mutation(
