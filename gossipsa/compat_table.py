@@ -369,7 +369,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "core.partners": {"Partners": "ReplicaSet"},
     "core.peers": {"Peers": "Members"},
     "core.succession_plan": {"SuccessionPlan": "FailoverPlan"},
-    "daemon.ike_daemon": {"ActivateClient": "ActivateIkeSa"},
+    "daemon.ike_daemon": {"ActivateClient": "ActivateIkeSa", "MeansChanged": "CapabilitiesChanged"},
     "daemon.number_keeper": {"NumberKeeper": "SequenceNumberFence"},
     "daemon.succession": {"SuccessionError": "GracefulRestartError"},
     "diagnosis.outages": {"Takeovers": "TakeoverHistory"},

@@ -138,7 +138,7 @@ def schedule_parts(p: Parts) -> Scheduler:
         # Notices to other gateways and to the IKE daemon.
         Entry(
             p.address_book,
-            {Step.EVERY_SECOND: p.address_book.tell, Step.SEND: lambda now_ns: p.address_book.finish()},
+            {Step.EVERY_SECOND: p.address_book.tell, Step.SEND: lambda *, now_ns: p.address_book.finish()},
             {
                 Membership.ALIVE: lambda m: p.address_book.gateway_alive(m.name),
                 Membership.RESTARTED: lambda m: p.address_book.gateway_restarted(m.name),
@@ -169,7 +169,7 @@ def schedule_parts(p: Parts) -> Scheduler:
         table,
         must_wait={
             Priority.AFTER_TAKEOVERS: p.coordinator.is_busy,
-            Priority.AFTER_RECOVERY: lambda now_ns: not p.adoption.has_settled,
+            Priority.AFTER_RECOVERY: lambda *, now_ns: not p.adoption.has_settled,
         },
     )
 

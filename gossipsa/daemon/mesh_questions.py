@@ -293,5 +293,6 @@ async def _some_at_a_time(found: Iterator[T | None], *, most: int) -> list[T]:
     return taken
 
 
+# The names in earlier releases.
 UnknownGatewayError = GatewayNotFoundError
-"""The name in earlier releases."""
+Takeovers = TakeoversAnswer
