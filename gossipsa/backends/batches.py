@@ -1,4 +1,4 @@
-"""Work in portions: not a turn for each item, and not one turn for very many."""
+"""Batching for trio tasks: saves a task switch per item without starving other tasks."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import TypeVar
 import trio
 
 AT_ONCE_MAX = 64
-"""Then others have their turn."""
+"""The largest batch that `batches` yields."""
 
 T = TypeVar("T")
 
 
 async def batches(channel: trio.MemoryReceiveChannel[T]) -> AsyncIterator[list[T]]:
-    """What waits in a channel, taken together. Yields as soon as there is anything, until it is closed."""
+    """Yield batches of the items waiting in a channel until it closes. Never wait for a batch to fill."""
     async for first in channel:
         batch = [first]
         with suppress(trio.WouldBlock, trio.EndOfChannel):
@@ -25,7 +25,7 @@ async def batches(channel: trio.MemoryReceiveChannel[T]) -> AsyncIterator[list[T
 
 
 async def in_turns(items: Sequence[T], at_once: int) -> AsyncIterator[Sequence[T]]:
-    """So many at a time; others have their turn in between."""
+    """Yield slices of `at_once` items, letting other tasks run in between."""
     for start in range(0, len(items), at_once):
         if start:
             await trio.lowlevel.checkpoint()

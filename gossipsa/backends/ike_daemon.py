@@ -1,6 +1,6 @@
-"""What gossipsa asks of the IKE daemon beside it. `strongswan/` speaks it to charon.
+"""The interface to the local IKE daemon. The `strongswan` package implements it for charon.
 
-Batches answer per client, in order: None for done, an IkeDaemonError for refused.
+Batch methods return one answer per client, in order: None for success, or an IkeDaemonError.
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ IkeDaemonEvent = ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonSto
 
 
 class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
-    """A client to put into the IKE daemon, passive: installed in the kernel, answering nothing yet.
+    """A client to import in the passive state: its SAs are installed, but its IKE messages get no response.
 
-    The adapter keeps following the client under the same id. `state` carries this gateway's own addresses.
+    The adapter tracks the client under the same ID. `state` contains this gateway's own addresses.
     """
 
     client: ClientId
@@ -52,69 +52,69 @@ class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ActivateIkeSa(msgspec.Struct, frozen=True, kw_only=True):
-    """Lets the IKE daemon answer for an imported client; one that it serves only gets another message ID."""
+    """Lets the IKE daemon answer an imported client. For an active client, it only sets the message ID."""
 
     client: ClientId
     message_id_initiator: int
-    """Message ID of the next request of the gateway."""
+    """The message ID of the gateway's next request."""
 
 
 Answer = IkeDaemonError | None
 
 
 class IkeDaemon(Protocol):
-    """An IKE daemon that can give and take the state of its clients."""
+    """An IKE daemon that can export and import the state of its clients."""
 
     @property
     def heeds_expiry(self) -> bool:
-        """True if it replaces the SAs of which the kernel says that they expire."""
+        """True if the daemon rekeys an SA when the kernel reports its soft expiry."""
 
     def events(self) -> trio.MemoryReceiveChannel[IkeDaemonEvent]: ...
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Follows the daemon until cancelled; survives its restarts."""
+        """Track the daemon's state until cancelled, across restarts of the daemon."""
 
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Waits until a daemon that has just started is configured for these clients.
+        """Wait until a newly started daemon has loaded the configuration for these clients.
 
-        Nothing is to be taken from the kernel for a client before: that would prolong its outage by the wait.
+        Call this before deleting a client's kernel state, or the wait adds to the client's outage.
         """
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Tells whether the daemon could take these clients as it is configured now. Changes nothing."""
+        """Check whether the daemon's current configuration accepts these clients. Changes nothing."""
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]: ...
 
     async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]: ...
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
-        """Waits for later requests of clients than before, never for earlier ones."""
+        """Advance the message ID expected in each client's next request. The ID never decreases."""
 
     async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
-        """Drops clients from the daemon without telling them (no DELETE).
+        """Drop clients from the daemon without sending them a DELETE.
 
-        ClientNotHeldError for those that it does not have: a daemon that died has none. Their policies in the
-        kernel are the caller's to delete.
+        The answer is ClientNotHeldError for a client that the daemon does not have, for example after it
+        died. The caller must delete such a client's kernel policies.
         """
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
-        """After our own restart: follow clients that the running daemon holds already.
+        """Resume tracking the clients that the running daemon still holds, after gossipsa has restarted.
 
-        Returns those of `clients` that it really holds; the caller unblocks their traffic. A client that an
-        earlier instance imported but did not activate must not be returned: its SAs may count from zero.
+        Return those of `clients` that it holds. The caller unblocks their traffic. A client that an earlier
+        instance imported but did not activate must not be returned, because its SAs may count from zero.
         """
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
-        """Leases none of these virtual addresses, but others, as far as its pools can be told.
+        """Keep the daemon's pools from leasing these virtual IPs, where possible. All others may be leased.
 
-        One that has just started may lease nothing before the first call. Raises IkeDaemonError.
+        A newly started daemon might lease nothing until the first call. Raises IkeDaemonError.
         """
 
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
-        """Asks for a rekey of one CHILD_SA. Raises IkeDaemonError."""
+        """Request a rekey of one CHILD_SA. Raises IkeDaemonError."""
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
-        """Asks for a rekey of each CHILD_SA that the daemon has not told of. Raises IkeDaemonError."""
+        """Request a rekey of each CHILD_SA that the daemon has not reported. Raises IkeDaemonError."""
 
     async def rekey_ike_sa(self, client: ClientId) -> None:
-        """Asks for a rekey of the client's IKE_SA. Raises IkeDaemonError."""
+        """Request a rekey of the client's IKE_SA. Raises IkeDaemonError."""

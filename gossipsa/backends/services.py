@@ -20,12 +20,12 @@ _TIMEOUT_S = 60
 
 
 def has_systemd(unit: str) -> bool:
-    """True if systemd runs this host, and knows the unit."""
+    """Return True if the host runs systemd and the unit exists."""
     return _RUNNING.is_dir() and _systemctl("cat", unit).returncode == 0
 
 
 def unit_that_runs(units: Sequence[str]) -> str | None:
-    """The first of the units that is active."""
+    """Return the first active unit, if any."""
     return next((unit for unit in units if _systemctl("is-active", unit).returncode == 0), None)
 
 

@@ -1,4 +1,4 @@
-"""The running helper: asks strongSwan for its connections, and sees to it that others can take them over."""
+"""The client agent's main loop: tracks strongSwan's connections, and exchanges packets with the gateways."""
 
 from __future__ import annotations
 
@@ -44,9 +44,9 @@ from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.key_files import replace_file
 
 _CALM_S = 0.5
-"""What changes together is looked at once."""
-_CALM_LOOKS = 5
-"""To list hundreds of connections keeps strongSwan busy: so many times as long it is left alone."""
+"""Minimum delay after a change, so that a burst of changes causes only one listing."""
+_DEBOUNCE_FACTOR = 5
+"""Listing hundreds of connections keeps strongSwan busy, so the delay is this many times the last listing."""
 _RETRY_S = 5.0
 _RESOLVE_INTERVAL_S = 300.0
 _VICI_TIMEOUT_NS = 10 * NS_PER_S
@@ -58,7 +58,7 @@ logger = logging.getLogger(__name__)
 
 
 def run_client(settings: ClientSettings) -> None:
-    """Runs until SIGTERM. Raises KernelError without the rights that it needs to begin."""
+    """Run the agent until SIGTERM or SIGINT. Raises KernelError if it lacks the privileges to start."""
     harden_process()
     trio.run(_run, settings, start_key_teller())
 
@@ -88,7 +88,7 @@ async def _run(settings: ClientSettings, channel: socket.socket) -> None:
 
 
 class ClientAgent:
-    """Everything but the sockets."""
+    """The agent's tasks. The caller opens the sockets and starts the tasks."""
 
     def __init__(self, settings: ClientSettings, sockets: IkeSockets, keys: KeyTeller) -> None:
         self._settings = settings
@@ -101,34 +101,34 @@ class ClientAgent:
         self._is_replanned = trio.Event()
         self._has_news = trio.Event()
         self._error = ""
-        """Why nothing is known of any connection."""
+        """Why strongSwan's connections could not be listed, or empty."""
         self._said: tuple[str, ...] = ()
         self._send_failures = SendFailures()
         self._is_status_kept = True
         self._has_named_port = False
 
     async def keep(self) -> None:
-        """Follow the connections, until cancelled."""
+        """List strongSwan's connections periodically and after each change, until cancelled."""
         while True:
             self._changed = trio.Event()
             began_s = trio.current_time()
             self._error = await self._look()
-            calm_s = max(_CALM_S, _CALM_LOOKS * (trio.current_time() - began_s))
-            self._think_again()
+            calm_s = max(_CALM_S, _DEBOUNCE_FACTOR * (trio.current_time() - began_s))
+            self._wake_tasks()
             with trio.move_on_after(LOOK_INTERVAL_S):
                 await self._changed.wait()
                 await trio.sleep(calm_s)
 
     async def hear(self, received: trio.MemoryReceiveChannel[IkeDatagram]) -> None:
-        """Take answers of gateways, until cancelled."""
+        """Process packets from gateways, until cancelled."""
         async for arrived in batches(received):
-            # Each makes its own difference, and all connections are looked at once for all of them.
+            # Process every packet (`any` must not short-circuit), then wake the other tasks once.
             heard = [self._keeper.hear(each.source, each.data, now_ns=waking_ns()) for each in arrived]
             if any(heard):
-                self._think_again()
+                self._wake_tasks()
 
     async def send(self) -> None:
-        """Send what is due, until cancelled."""
+        """Send keepalives and ticket messages as they become due, until cancelled."""
         while True:
             self._is_replanned = trio.Event()
             for due in tuple(self._keeper.take_due(waking_ns())):
@@ -141,7 +141,7 @@ class ClientAgent:
                 nursery.cancel_scope.cancel()
 
     async def tell(self) -> None:
-        """Say to the user what is new, until cancelled."""
+        """Log status changes and update the status file, until cancelled."""
         while True:
             await self._has_news.wait()
             self._has_news = trio.Event()
@@ -149,17 +149,17 @@ class ClientAgent:
             await trio.sleep(_CALM_S)
 
     async def look_again(self) -> None:
-        """Something may be different."""
+        """Trigger a new listing of the connections."""
         self._changed.set()
 
     async def watch(self) -> None:
-        """Have strongSwan tell when a connection changes, until cancelled."""
+        """Subscribe to strongSwan's connection events and trigger a listing on each, until cancelled."""
         while True:
             with suppress(IkeDaemonError):
                 events = await ViciConnection.connect(self._settings.vici_path, timeout_ns=_VICI_TIMEOUT_NS)
                 try:
                     for event in _EVENTS:
-                        # Older releases do not know all of them.
+                        # Older strongSwan releases lack some of these events.
                         with suppress(CharonRefusedError):
                             await events.register([event])
                     self._changed.set()
@@ -172,7 +172,7 @@ class ClientAgent:
             await trio.sleep(_RETRY_S)
 
     async def resolve(self) -> None:
-        """Look up the gateways that the user named, now and then, until cancelled."""
+        """Resolve the configured gateway names periodically, until cancelled."""
         found: dict[str, tuple[IpAddress, ...]] = {}
         while self._settings.gateways:
             wait_s = _RESOLVE_INTERVAL_S
@@ -180,7 +180,7 @@ class ClientAgent:
                 try:
                     answers = await trio.socket.getaddrinfo(name, None, type=socket.SOCK_DGRAM)
                 except OSError as error:
-                    # What it was before, it is still.
+                    # Keep the addresses from the last successful lookup.
                     logger.warning("cannot resolve %s: %s", name, error)
                     wait_s = LOOK_INTERVAL_S
                 else:
@@ -193,12 +193,12 @@ class ClientAgent:
             await trio.sleep(wait_s)
 
     def say_goodbye(self) -> None:
-        """Nobody keeps anything open any more."""
+        """Delete the status file on exit, since the pinholes are no longer kept open."""
         with suppress(OSError):
             self._settings.status_file.unlink(missing_ok=True)
 
     async def _look(self) -> str:
-        """Returns why there is nothing to see, if strongSwan does not answer."""
+        """List strongSwan's connections for the keeper. Return an error message, or an empty string."""
         found: list[Connection] = []
         outgoing: set[str] = set()
         try:
@@ -231,8 +231,8 @@ class ClientAgent:
                 reason = str(error)
             tickets.take_key(connection, key, reason=reason)
 
-    def _think_again(self) -> None:
-        """There may be something to send, and something to say."""
+    def _wake_tasks(self) -> None:
+        """Wake the tasks that send packets and report status."""
         self._is_replanned.set()
         self._has_news.set()
 
@@ -257,7 +257,7 @@ class ClientAgent:
             await self._sockets.send(
                 source=due.source,
                 destination=due.destination,
-                # The sockets add it for the port that they know.
+                # IkeSockets adds the non-ESP marker only on the configured NAT-T port.
                 data=due.data if is_marked else NON_ESP_MARKER + due.data,
             )
         except KernelError as error:

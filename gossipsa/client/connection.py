@@ -1,4 +1,4 @@
-"""The connections of the strongSwan beside us, as its VICI lists them."""
+"""Parses the local strongSwan's connections from its VICI listings."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from gossipsa.identifiers import Endpoint
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True):
-    """One that carries traffic, and of which we are the client."""
+    """An established IKE_SA with an installed CHILD_SA, in which this host is the client."""
 
     name: str
-    """As the configuration of strongSwan has it."""
+    """The connection's name in strongSwan's configuration."""
     local: Endpoint
     gateway: Endpoint
     knock: PinholeKeepalive
     inner: tuple[str, ...] = ()
-    """Addresses of this computer behind the gateway."""
+    """This host's virtual IPs."""
 
 
 def outgoing_in(message: ViciMessage) -> Iterator[str]:
-    """Of a list-conn event, the names of those that say where their gateway is: we can begin them."""
+    """Yield the names in a list-conn event that have a specific remote host, and so can be initiated here."""
     for name, section in subsections(message).items():
         remotes = section.get("remote_addrs")
         if isinstance(remotes, list) and any(_is_one_host(str(each)) for each in remotes):
@@ -37,12 +37,13 @@ def _is_one_host(remote: str) -> bool:
 
 
 def connections_in(message: ViciMessage, *, outgoing: Collection[str] = ()) -> Iterator[Connection]:
-    """Those of a list-sa event. Connections of IKEv1 are left out: gateways cannot take them over.
+    """Yield the client connections in a list-sa event. IKEv1 is skipped, because it cannot fail over.
 
-    Whoever rekeyed an IKE_SA last is its initiator, and strongSwan does not say who began the first one.
+    The side that last rekeyed an IKE_SA is its initiator, and strongSwan does not report the original one. A
+    virtual IP or an outgoing configuration therefore also marks this host as the client.
 
     Args:
-        outgoing: see `outgoing_in`.
+        outgoing: the names from `outgoing_in`.
     """
     for name, section in subsections(message).items():
         for ike_sa in ike_sas_in({name: section}):
@@ -66,7 +67,7 @@ def connections_in(message: ViciMessage, *, outgoing: Collection[str] = ()) -> I
 
 
 def _esp_spi(section: ViciMessage) -> int | None:
-    """Under which it sends; the newest, if it is being rekeyed."""
+    """Return the outbound ESP SPI of an IKE_SA's newest installed CHILD_SA."""
     children = section.get("child-sas")
     found = None
     for child in subsections(children).values() if isinstance(children, dict) else ():

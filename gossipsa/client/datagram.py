@@ -1,4 +1,4 @@
-"""What the helper sends."""
+"""The outgoing UDP packets of the client agent."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import msgspec
 from gossipsa.identifiers import Endpoint
 
 RETRY_NS = 2_000_000_000
-"""After a datagram that could not be sent: there is no network yet."""
+"""Retry delay after a failed send, for example while the network is not up yet."""
 
 
 class AgentDatagram(msgspec.Struct, frozen=True):
-    """A datagram, without non-ESP marker."""
+    """A UDP packet to send. `data` excludes the non-ESP marker."""
 
     source: Endpoint
     destination: Endpoint

@@ -1,4 +1,4 @@
-"""Open doors and tickets of all connections, as one. No IO."""
+"""Combines the NAT pinhole and ticket logic for all connections. Does no IO."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 
 
 class Keeper:
-    """All that the helper knows and decides.
+    """The client agent's state and decisions.
 
     Args:
-        entropy: for the helper's key, and for nonces.
+        entropy: source of the agent's signing key and of nonces.
 
     Attributes:
-        tickets: wants keys: see `TicketKeeper.without_key`.
+        tickets: the caller must supply its channel keys. See `TicketKeeper.without_key`.
     """
 
     def __init__(self, *, entropy: Callable[[int], bytes]) -> None:
@@ -28,35 +28,36 @@ class Keeper:
         self._pinholes = PinholeKeeper(tickets=self.tickets.knocks)
 
     def name(self, gateways: Iterable[IpAddress]) -> None:
-        """The user named these, besides those that gateways tell."""
+        """Set the configured gateways, which are used in addition to the standbys that gateways report."""
         self._pinholes.named = tuple(gateways)
 
     def see(self, connections: Iterable[Connection]) -> None:
-        """These are all connections that there are now."""
+        """Replace the set of current connections."""
         connections = tuple(connections)
         self.tickets.see(connections)
         self._pinholes.see(connections)
 
     def hear(self, source: Endpoint, data: bytes, *, now_ns: int) -> bool:
-        """True if there may be something to send, or to tell the user."""
+        """Process a received packet. Return True if there may be something new to send or report."""
         return self._pinholes.hear(source, data) or self.tickets.hear(source, data, now_ns=now_ns)
 
     def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
-        """What is to be sent now."""
+        """Yield the packets that are due."""
         yield from self.tickets.take_due(now_ns)
         yield from self._pinholes.take_due(now_ns)
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
-        """There was no way to send this."""
+        """Schedule a retry for a packet that could not be sent."""
         self.tickets.retry(unsent, now_ns=now_ns)
         self._pinholes.retry(unsent, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        """When something is to be sent next."""
+        """Return when the next packet is due."""
         deadlines = (self.tickets.next_deadline_ns(), self._pinholes.next_deadline_ns())
         return min((each for each in deadlines if each is not None), default=None)
 
     def outlook(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList, TicketView]]:
-        """Each connection, the gateways that can reach it, what its own says of that, and its ticket."""
+        """Yield each connection with its pinhole targets, its gateway's standby list and its ticket
+        status."""
         for connection, others, answer in self._pinholes.doors():
             yield connection, others, answer, self.tickets.view(connection)

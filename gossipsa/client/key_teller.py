@@ -1,8 +1,8 @@
-"""What a client and its gateway alone know: a key that follows from those of their ESP SA.
+"""Derives the key that protects ticket messages from the ESP keys that a client shares with its gateway.
 
-To see the kernel's SAs takes CAP_NET_ADMIN. So a small process has that, and answers one question: what is
-the key for tickets under this SPI? It reads nothing from the network, and tells no ESP key. The helper, which
-does read, has no rights.
+Reading the kernel's SAs needs CAP_NET_ADMIN, so a small separate process does it. That process answers one
+request, for the derived key of an SPI. It reads nothing from the network and never reveals an ESP key. The
+agent, which does parse network input, has no capabilities.
 """
 
 from __future__ import annotations
@@ -44,13 +44,13 @@ HIDDEN = "tickets are unavailable: the kernel hides SA keys even from root (lock
 
 _WHAT = "cannot read the keys of SAs"
 _TIMEOUT_S = 5.0
-_QUESTION = struct.Struct("=16s4sHBx")
+_REQUEST = struct.Struct("=16s4sHBx")
 """xfrm_usersa_id: the gateway's address, SPI, address family, protocol."""
 _KEY, _NONE, _REFUSED = b"k", b"n", b"r"
 _ANSWER_BYTES_MAX = 4096
 _KEY_BITS = struct.Struct(f"={ALGORITHM_NAME_BYTES}xI")
 _HEADER_BYTES = {
-    # xfrm_algo, and those that have the length of the ICV as well.
+    # Header size of xfrm_algo, and of the variants that add an ICV length.
     XfrmAttribute.ALG_CRYPT: ALGORITHM_NAME_BYTES + 4,
     XfrmAttribute.ALG_AEAD: ALGORITHM_NAME_BYTES + 8,
     XfrmAttribute.ALG_AUTH_TRUNC: ALGORITHM_NAME_BYTES + 8,
@@ -60,10 +60,10 @@ logger = logging.getLogger(__name__)
 
 
 class KeyTeller:
-    """The helper's end.
+    """The agent's end of the channel to the privileged process.
 
     Args:
-        channel: to the process that `start_key_teller` started.
+        channel: the socket that `start_key_teller` returned.
     """
 
     def __init__(self, channel: socket.socket) -> None:
@@ -72,18 +72,18 @@ class KeyTeller:
         self._lock = trio.Lock()
 
     async def key_of(self, spi: int, gateway: IpAddress) -> Secret | None:
-        """The key that belongs to the SA under which this computer sends to a gateway. None if there is none.
+        """Return the key derived from an outbound SA to a gateway, or None if there is no such SA.
 
         Raises:
-            KernelError: the kernel does not tell, or nobody answers.
+            KernelError: the kernel refuses or hides the keys, or the privileged process does not answer.
         """
         family = socket.AF_INET if gateway.version == 4 else socket.AF_INET6
-        question = _QUESTION.pack(pack_address(gateway), spi.to_bytes(4, "big"), family, IPPROTO_ESP)
+        question = _REQUEST.pack(pack_address(gateway), spi.to_bytes(4, "big"), family, IPPROTO_ESP)
         async with self._lock:
             try:
                 with trio.fail_after(2 * _TIMEOUT_S):
                     await self._channel.send(question)
-                    # The answer to one that was cancelled may still come.
+                    # Skip late responses to cancelled requests.
                     while answer := await self._channel.recv(_ANSWER_BYTES_MAX):
                         if answer.startswith(question):
                             break
@@ -93,17 +93,17 @@ class KeyTeller:
             raise KernelError(
                 "the process that reads SA keys does not answer; restart the client agent", errno=0
             )
-        kind, told = answer[_QUESTION.size : _QUESTION.size + 1], answer[_QUESTION.size + 1 :]
+        kind, told = answer[_REQUEST.size : _REQUEST.size + 1], answer[_REQUEST.size + 1 :]
         if kind == _REFUSED:
             raise KernelError(told.decode(errors="replace"), errno=0)
         return Secret(told) if kind == _KEY else None
 
 
 def start_key_teller() -> socket.socket:
-    """Starts the other process, which ends with this one. Call it before there are threads.
+    """Fork the privileged process, which exits when this one does. Call this before starting threads.
 
     Returns:
-        The channel to it, for a `KeyTeller`.
+        The socket to pass to `KeyTeller`.
     """
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     if os.fork() == 0:
@@ -116,25 +116,25 @@ def start_key_teller() -> socket.socket:
 def _serve_and_exit(channel: socket.socket) -> NoReturn:
     status = 1
     try:
-        # The helper decides when it is over.
+        # Ignore Ctrl-C: this process exits when the agent closes the channel.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         harden_process()
         keep_capabilities(CAP_NET_ADMIN)
         trio.run(serve_keys, channel)
         status = 0
-    except BaseException as error:  # Nothing of the parent's is to run here.
+    except BaseException as error:  # The forked child must never unwind into the parent's code.
         logger.warning("tickets are unavailable: the process that reads SA keys exited: %s", error)
     finally:
         os._exit(status)
 
 
 async def serve_keys(channel: socket.socket) -> None:
-    """Answer until the other end is closed."""
+    """Answer key requests until the channel is closed."""
     channel.setblocking(False)
     questions = trio.socket.from_stdlib_socket(channel)
     with RequestSocket(NETLINK_XFRM, timeout_s=_TIMEOUT_S) as kernel:
-        while question := await questions.recv(_QUESTION.size + 1):
-            if len(question) != _QUESTION.size:
+        while question := await questions.recv(_REQUEST.size + 1):
+            if len(question) != _REQUEST.size:
                 return
             try:
                 key = await _read_key(kernel, question)
@@ -145,7 +145,7 @@ async def serve_keys(channel: socket.socket) -> None:
 
 
 async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
-    """Raises KernelError."""
+    """Look up an SA in the kernel and return its derived key, if any. Raises KernelError."""
     size = HEADER.size + len(sa_id)
     request = bytearray(HEADER.pack(size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0) + sa_id)
     (found,) = await kernel.ask([request], _derived)
@@ -156,17 +156,17 @@ async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
 
     def decode(buffer: memoryview, start: int, end: int) -> Secret | None:
         info = UserSaInfo(*UserSaInfoField.layout.unpack_from(buffer, start))
-        known_id = _QUESTION.pack(info.destination, info.spi, info.family, info.protocol)
+        known_id = _REQUEST.pack(info.destination, info.spi, info.family, info.protocol)
         return _derived(buffer, start, end) if known_id == sa_id else None
 
-    # One with a mark is not found by its SPI.
+    # A lookup by SPI misses an SA with a mark, so search a dump of all SAs.
     request = bytearray(HEADER.pack(HEADER.size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0))
     all_found = await kernel.dump(request, decode, what=_WHAT)
     return all_found[0] if all_found else None
 
 
 def _derived(buffer: memoryview, start: int, end: int) -> Secret | None:
-    """From an SA as the kernel shows it. None if it has no keys yet."""
+    """Derive the key from an SA's netlink message. Return None if the SA has no keys yet."""
     keys: dict[int, bytes] = {}
     for kind, value, value_end in split_attributes(buffer, start + UserSaInfoField.layout.size, end):
         if kind in _HEADER_BYTES:

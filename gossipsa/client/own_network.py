@@ -1,7 +1,7 @@
-"""This computer's own address, after it changed its network while its gateway was dead.
+"""Finds the client's current address if it has changed networks while its gateway was dead.
 
-strongSwan goes on with the old address until its gateway answers at the new one. If that is dead, it never
-does, and nothing sent from the old address would arrive.
+strongSwan keeps reporting the old address until the gateway answers on the new one, which a dead gateway
+never does. Packets that the agent sent from the old address would be lost.
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
 _RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 0.2
-"""Addresses and routes change together."""
+"""Delay after an address change, so that the accompanying route changes are complete."""
 _ROUTES = {4: Path("/proc/net/route"), 6: Path("/proc/net/ipv6_route")}
 _REJECT = 0x0200
 """RTF_REJECT."""
 
 
 def open_changes() -> NetlinkSocket:
-    """A socket that hears of changes of addresses. Raises KernelError without CAP_NET_ADMIN."""
+    """Open a netlink socket that receives address changes. Raises KernelError without CAP_NET_ADMIN."""
     return NetlinkSocket(NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=_GROUPS)
 
 
 async def follow_changes(changes: NetlinkSocket, tell: Callable[[], Awaitable[None]]) -> None:
-    """Tell of each change until cancelled."""
+    """Call `tell` after each address change, until cancelled."""
     while True:
-        # If some were lost, there were some.
+        # An error means that notifications were lost, which also indicates a change.
         with suppress(OSError, KernelError):
             await changes.receive()
         await trio.sleep(_GATHER_S)
@@ -50,12 +50,12 @@ async def follow_changes(changes: NetlinkSocket, tell: Callable[[], Awaitable[No
 def with_present_addresses(
     connections: Collection[Connection], *, look: Callable[[IpAddress, Collection[str]], IpAddress]
 ) -> Iterator[Connection]:
-    """Connections from where this computer is now.
+    """Yield the connections with their local addresses brought up to date.
 
     Args:
-        look: see `present_address`; asked once for each address.
+        look: `present_address` or an equivalent. It is called once per distinct address.
     """
-    # Those of one connection are no way out for another one either.
+    # No connection may use any connection's virtual IP as its outer address.
     inner = {address for connection in connections for address in connection.inner}
     present: dict[IpAddress, IpAddress] = {}
     for connection in connections:
@@ -66,10 +66,10 @@ def with_present_addresses(
 
 
 def present_address(known: IpAddress, inner: Collection[str]) -> IpAddress:
-    """The address itself, as long as this computer has it; else the one that leads to others now.
+    """Return `known` if this host still has it, or else an address of the default route's interface.
 
     Args:
-        inner: addresses behind gateways.
+        inner: virtual IPs, which are never chosen.
     """
     if _has(known):
         return known
@@ -86,7 +86,7 @@ def present_address(known: IpAddress, inner: Collection[str]) -> IpAddress:
 def address_towards_others(
     host: Collection[HostAddress], interface: int, *, version: int, inner: Collection[str]
 ) -> IpAddress | None:
-    """The first address of an interface that is not one behind a gateway."""
+    """Return an interface's first address of this IP version that is not a virtual IP."""
     return next(
         (
             each.address
@@ -100,7 +100,7 @@ def address_towards_others(
 
 
 def default_interface(routes: str, *, version: int) -> str:
-    """The interface to which a table of /proc/net sends what is for anybody; empty if there is none."""
+    """Return the default route's interface in a /proc/net routing table, or an empty string."""
     found = []
     for line in routes.splitlines():
         fields = line.split()
@@ -112,7 +112,7 @@ def default_interface(routes: str, *, version: int) -> str:
 
 
 def _interface_of_default_route(version: int) -> int:
-    """Raises OSError if there is none."""
+    """Return the index of the default route's interface. Raises OSError if there is none."""
     return socket.if_nametoindex(default_interface(_ROUTES[version].read_text(), version=version))
 
 

@@ -1,4 +1,4 @@
-"""Gives up the rights of a process once it has what they are for: it reads what comes without any."""
+"""Drops capabilities after startup, so that network input is parsed without privileges."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ _PR_SET_NO_NEW_PRIVS = 38
 
 
 class PrivilegesError(GossipsaError):
-    """The kernel did not let us give them up."""
+    """The kernel refused to drop the process's privileges."""
 
 
 def keep_capabilities(*kept: int) -> None:
-    """No other capability is left, and none comes back. Call it before there are other threads.
+    """Permanently drop all capabilities except `kept`. Call this before starting threads.
 
     Args:
-        kept: numbers below 32.
+        kept: capability numbers below 32.
 
     Raises:
-        PrivilegesError: it cannot be done.
+        PrivilegesError: the kernel refused.
     """
     libc = ctypes.CDLL(None, use_errno=True)
     header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
     mask = sum(1 << number for number in kept)
-    # Effective, permitted, inheritable; then the same of numbers from 32 up.
+    # Effective, permitted and inheritable sets for capabilities 0 to 31, then for 32 to 63.
     sets = (ctypes.c_uint32 * 6)(mask, mask, 0)
     if libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 or libc.capset(header, sets) != 0:
         raise PrivilegesError(f"cannot drop privileges: {os.strerror(ctypes.get_errno())}")

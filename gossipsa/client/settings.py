@@ -30,7 +30,7 @@ class ClientSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load_client_settings(file: Path) -> ClientSettings:
-    """Reads the file; a missing file at the default path means the defaults. Raises ConfigurationError."""
+    """Read the settings. A missing file at the default path gives the defaults. Raises ConfigurationError."""
     if file == CLIENT_FILE and not file.exists():
         return ClientSettings()
     table = ConfigTable(read_toml(file), file=file, known=lambda: {"": ClientSettings.__struct_fields__})
@@ -53,7 +53,7 @@ def load_client_settings(file: Path) -> ClientSettings:
 
 
 def gateway_complaint(name: str) -> str:
-    """What is wrong with the name or address of a gateway; empty if nothing is."""
+    """Return why `name` is not a valid host name or address, or an empty string if it is valid."""
     if _NAME.fullmatch(name):
         return ""
     return f'"{name[:80]}" is neither a name nor an address, such as vpn2.example.net'

@@ -1,10 +1,10 @@
-"""Fetches tickets from the gateway that serves a connection, and brings them to another when it is dead.
+"""Fetches tickets from a connection's gateway, and presents them to a standby when that gateway fails.
 
-No IO.
+A ticket holds the state needed to continue the connection, encrypted for the gateways that may take it over.
+It is kept only in memory. A stolen ticket is useless, because presenting it requires a signature from the key
+that this agent generated at startup.
 
-A ticket is what another gateway needs to go on with the connection, sealed for those that may. It is kept in
-memory, and it is of use to this helper alone: who brings it signs with a key that was made when the helper
-began.
+This module does no IO.
 """
 
 from __future__ import annotations
@@ -42,82 +42,84 @@ from gossipsa.wire.signing import SigningKey
 _S = 1_000_000_000
 _FETCH_INTERVAL_NS = 60 * _S
 _FETCH_AGAIN_NS = 1 * _S
-"""After no answer. After one without a ticket it is twice as long, and again after the next."""
+"""Retry interval after an unanswered fetch. It doubles with each response that contains no ticket."""
 _SILENT_AFTER = 3
-"""Questions without an answer: that gateway is gone, or has an older release."""
+"""After this many unanswered fetches, the gateway is assumed to be down or to run an older release."""
 _REFUSED_AT_FIRST = 2
-"""Answers without a ticket that are nothing to speak of."""
+"""This many responses without a ticket are normal at first, and are not reported."""
 _TRY_NS = 3 * _S
-"""So long one gateway may take to say what becomes of a ticket: it is slow while it takes many clients over,
-and another one would come between it and them."""
+"""How long a gateway may take to respond to a presented ticket. It is slow during a large takeover, and
+trying a second gateway would make the two compete.
+"""
 _AGAIN_NS = 1 * _S
-"""The ticket is brought to one gateway once in this time, and only if that asks again."""
-_CALL_NS = 5 * _S
-"""One that took the ticket, and has not called by then, is asked whether it is still at it."""
-_CALL_MAX_NS = 20 * _S
-"""Then others are tried: perhaps it does not reach this computer."""
+"""Minimum interval for presenting the ticket to the same gateway, which must also have asked again."""
+_REDIRECT_WAIT_NS = 5 * _S
+"""If a gateway has accepted the ticket but sent no redirect within this time, it is asked again."""
+_REDIRECT_WAIT_MAX_NS = 20 * _S
+"""After this time without a redirect, other gateways are tried. The first may be unable to reach the
+client."""
 _REFUSED_NS = 60 * _S
-"""So long a gateway is not tried again that has no use for the ticket."""
+"""How long to avoid a gateway that could not use the ticket."""
 
 
 class TicketStatus(StrEnum):
-    """Of one connection."""
+    """The state of a connection's ticket."""
 
     NONE = "none"
     KEPT = "kept"
     BROUGHT = "brought"
-    """Its gateway does not answer, and another one has the ticket now."""
+    """The connection's gateway does not answer, and another gateway has accepted the ticket."""
 
 
 class TicketView(msgspec.Struct, frozen=True):
-    """What a user may know."""
+    """The ticket information shown to the user."""
 
     status: TicketStatus = TicketStatus.NONE
     at: IpAddress | None = None
-    """The gateway to which the ticket was brought."""
+    """The gateway that accepted the ticket."""
     reason: str = ""
-    """Why there is none."""
+    """Why there is no ticket."""
 
 
 class _Trial(msgspec.Struct, frozen=True):
-    """A gateway to which the ticket was brought."""
+    """An attempt to resume the connection at one gateway, by presenting the ticket."""
 
     gateway: Endpoint
     asked: BringTicket
     until_ns: int
-    """Then it is asked again, or another one."""
+    """When to ask this gateway again, or try another."""
     taken_ns: int | None = None
-    """When it first said that it will call."""
+    """When the gateway first accepted the ticket and promised a redirect."""
     is_answered: bool = False
-    """It has said so since it was last asked."""
+    """True if the gateway has accepted the ticket since it was last presented."""
 
 
-class _Kept:
-    """What is known of one connection."""
+class _TicketState:
+    """The ticket state of one connection."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self.key: Secret | None = None
-        """Shared with the gateway that serves it."""
+        """The channel key shared with the serving gateway."""
         self.has_asked_for_key = False
         self.no_key = ""
-        """Why it has none."""
+        """Why the channel key is unavailable."""
         self.fetch_ns = 0
         self.fetched = b""
-        """The last question."""
+        """The last fetch request, as sent."""
         self.fetched_ns = 0
         self.unanswered = 0
-        """Questions since the last answer."""
+        """Fetch requests since the last response."""
         self.refused = 0
-        """Answers without a ticket, one after the other."""
+        """Consecutive responses without a ticket."""
         self.issued: Issued | None = None
-        """The last answer; with the ticket, however long ago that came."""
+        """The last response. If it only confirmed the edition, the earlier ticket is carried over."""
         self.until_ns = 0
-        """So long the ticket holds."""
+        """When the ticket expires."""
         self.asking: dict[Endpoint, BringTicket] = {}
-        """Gateways that want the ticket, the first one first."""
+        """Gateways that have requested the ticket, in order of arrival."""
         self.not_before_ns: dict[Endpoint, int] = {}
-        """When gateways may be tried again."""
+        """The earliest time at which each gateway may be tried again."""
         self.trial: _Trial | None = None
 
     @property
@@ -135,28 +137,28 @@ class _Kept:
 
 
 class TicketKeeper:
-    """The tickets of all connections.
+    """Manages the tickets of all connections.
 
     Args:
-        key: made anew at each start.
-        entropy: for nonces.
+        key: the agent's signing key, generated at each start.
+        entropy: source of nonces.
     """
 
     def __init__(self, *, key: SigningKey, entropy: Callable[[int], bytes]) -> None:
         self._key = key
         self._entropy = entropy
-        self._kept: dict[IkeSpis, _Kept] = {}
+        self._kept: dict[IkeSpis, _TicketState] = {}
 
     def see(self, connections: Iterable[Connection]) -> None:
-        """These are all connections that there are now."""
+        """Replace the set of current connections."""
         now = {connection.knock.spis: connection for connection in connections}
         before, self._kept = self._kept, {}
         for spis, connection in now.items():
-            # After a rekey of the IKE_SA the ticket is of no use: it names the SA that was.
-            kept = before.get(spis) or _Kept(connection)
+            # A ticket names its IKE_SA, so a rekeyed IKE_SA starts without one.
+            kept = before.get(spis) or _TicketState(connection)
             known, kept.connection = kept.connection, connection
             if known.gateway != connection.gateway:
-                # It was taken over. Its new gateway is about to rekey it, and has tickets of its own.
+                # The client has moved. The new owner will rekey it and issue its own tickets.
                 kept.forget_ticket()
             if (known.gateway, known.knock) != (connection.gateway, connection.knock):
                 kept.key, kept.has_asked_for_key = None, False
@@ -167,22 +169,22 @@ class TicketKeeper:
             self._kept[spis] = kept
 
     def without_key(self) -> Iterator[Connection]:
-        """Those whose keys have to be looked up: say what came of it by `take_key`."""
+        """Yield the connections that need a channel key. Pass each lookup's result to `take_key`."""
         for kept in self._kept.values():
             if not kept.has_asked_for_key:
                 kept.has_asked_for_key = True
                 yield kept.connection
 
     def take_key(self, connection: Connection, key: Secret | None, *, reason: str = "") -> None:
-        """The key between a client and its gateway, or why there is none."""
+        """Store a connection's channel key, or the reason why it is unavailable."""
         kept = self._kept.get(connection.knock.spis)
         if kept is not None and kept.connection == connection:
             kept.key, kept.no_key = key, reason
-            # Without a reason it was rekeyed just now.
+            # No key and no reason means that the SA was just rekeyed, so look it up again.
             kept.has_asked_for_key = key is not None or bool(reason)
 
     def hear(self, source: Endpoint, data: bytes, *, now_ns: int) -> bool:
-        """True if that was for us. What nobody asked for is nothing."""
+        """Process a ticket message. Return False if the packet is unrelated or unsolicited."""
         datagram = peek_datagram(data)
         kept = self._kept.get(datagram.about.spis) if datagram is not None else None
         if datagram is None or kept is None or datagram.is_from_client:
@@ -192,7 +194,7 @@ class TicketKeeper:
         if datagram.kind is Outdated:
             return _take_hint(kept, source, datagram)
         match open_clear(datagram):
-            case BringTicket() as asked if _is_place(kept, source, asked.gateway):
+            case BringTicket() as asked if _may_request_ticket(kept, source, asked.gateway):
                 kept.asking[source] = asked
                 return True
             case Outcome() as outcome if kept.trial is not None and (
@@ -204,7 +206,7 @@ class TicketKeeper:
         return False
 
     def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
-        """What is to be sent now."""
+        """Yield the fetch requests and ticket presentations that are due."""
         for kept in self._kept.values():
             if kept.has_ticket and now_ns >= kept.until_ns:
                 kept.forget_ticket()
@@ -220,14 +222,14 @@ class TicketKeeper:
                 yield AgentDatagram(connection.local, trial.gateway, encode_clear(connection.knock, resume))
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
-        """There was no way to send this: it says nothing about the gateway."""
+        """Reschedule a fetch that could not be sent. It does not count as unanswered."""
         for kept in self._kept.values():
             if kept.fetched == unsent.data:
                 kept.unanswered -= 1
                 kept.fetch_ns = now_ns + RETRY_NS
 
     def next_deadline_ns(self) -> int | None:
-        """When something is to be done next."""
+        """Return when `take_due` must be called next."""
         deadlines = []
         for kept in self._kept.values():
             if kept.key is not None:
@@ -245,7 +247,7 @@ class TicketKeeper:
         return min(deadlines, default=None)
 
     def knocks(self, connection: Connection) -> Mapping[IpAddress, bytes]:
-        """With what to knock at gateways where the ticket can be used, the nearest first."""
+        """Return the pinhole keepalive for each gateway that can use the ticket, nearest first."""
         kept = self._kept.get(connection.knock.spis)
         if kept is None or kept.issued is None or not kept.issued.ticket:
             return {}
@@ -256,7 +258,7 @@ class TicketKeeper:
         return {place.address: data for place in issued.places}
 
     def view(self, connection: Connection) -> TicketView:
-        """How it stands with the ticket of a connection."""
+        """Return the status of a connection's ticket."""
         kept = self._kept.get(connection.knock.spis)
         if kept is None:
             return TicketView()
@@ -264,11 +266,11 @@ class TicketKeeper:
             return TicketView(TicketStatus.BROUGHT, at=kept.trial.gateway.address)
         if kept.has_ticket:
             return TicketView(TicketStatus.KEPT)
-        # Gateways give each other keys when the first client asks.
+        # The first fetches can fail, because gateways exchange ticket keys only when a client first asks.
         reason = kept.issued.reason if kept.issued is not None and kept.refused > _REFUSED_AT_FIRST else ""
         return TicketView(reason=kept.no_key or reason)
 
-    def _fetch(self, kept: _Kept, key: Secret, now_ns: int) -> AgentDatagram:
+    def _fetch(self, kept: _TicketState, key: Secret, now_ns: int) -> AgentDatagram:
         kept.unanswered += 1
         kept.fetched_ns = now_ns
         is_soon = kept.unanswered <= _SILENT_AFTER
@@ -279,7 +281,9 @@ class TicketKeeper:
         kept.fetched = seal(connection.knock, fetch, key=key, nonce=self._entropy(NONCE_BYTES))
         return AgentDatagram(connection.local, connection.gateway, kept.fetched)
 
-    def _take_ticket(self, kept: _Kept, source: Endpoint, datagram: TicketDatagram, now_ns: int) -> bool:
+    def _take_ticket(
+        self, kept: _TicketState, source: Endpoint, datagram: TicketDatagram, now_ns: int
+    ) -> bool:
         if not kept.unanswered or kept.key is None or source != kept.connection.gateway:
             return False
         issued = open_sealed(datagram, key=kept.key)
@@ -293,7 +297,7 @@ class TicketKeeper:
             issued = msgspec.structs.replace(issued, ticket=before.ticket)
         kept.issued = issued
         kept.until_ns = now_ns + issued.lifetime_s * _S
-        # Its gateway lives.
+        # The serving gateway is alive, so stop trying others.
         kept.forget_trials()
         kept.refused = 0 if issued.ticket else kept.refused + 1
         kept.fetch_ns = now_ns + min(_FETCH_AGAIN_NS << min(kept.refused, 6), _FETCH_INTERVAL_NS)
@@ -303,19 +307,19 @@ class TicketKeeper:
 
 
 _encoded = lru_cache(maxsize=4096)(encode_clear)
-"""The same is said again and again."""
+"""Cached, because the same keepalives are sent repeatedly."""
 
 
-def _take_hint(kept: _Kept, source: Endpoint, datagram: TicketDatagram) -> bool:
-    """Its gateway has a better ticket. Who repeats that has it asked once a second."""
+def _take_hint(kept: _TicketState, source: Endpoint, datagram: TicketDatagram) -> bool:
+    """Fetch early because the gateway has a newer ticket. Replayed hints cause at most one fetch a second."""
     if kept.key is None or source != kept.connection.gateway or open_sealed(datagram, key=kept.key) is None:
         return False
     kept.fetch_ns = min(kept.fetch_ns, kept.fetched_ns + _FETCH_AGAIN_NS)
     return True
 
 
-def _is_place(kept: _Kept, source: Endpoint, mark: bytes) -> bool:
-    """True if a gateway may ask for the ticket."""
+def _may_request_ticket(kept: _TicketState, source: Endpoint, mark: bytes) -> bool:
+    """Return True if the sender is one of the gateways that may request the ticket."""
     return (
         kept.issued is not None
         and kept.has_ticket
@@ -324,8 +328,8 @@ def _is_place(kept: _Kept, source: Endpoint, mark: bytes) -> bool:
     )
 
 
-def _next_trial(kept: _Kept, now_ns: int) -> _Trial | None:
-    """The gateway to which the ticket is brought now."""
+def _next_trial(kept: _TicketState, now_ns: int) -> _Trial | None:
+    """Return the attempt for which the ticket must be sent now, if any."""
     trial = kept.trial
     if not kept.has_ticket:
         return None
@@ -333,12 +337,12 @@ def _next_trial(kept: _Kept, now_ns: int) -> _Trial | None:
         asked = kept.asking.get(trial.gateway)
         if asked is None or trial.taken_ns is not None or now_ns < kept.not_before_ns.get(trial.gateway, 0):
             return None
-        # The ticket was lost on its way.
+        # The gateway has asked again, so the ticket was lost in transit.
         return msgspec.structs.replace(trial, asked=asked)
     until_ns = now_ns + _TRY_NS
     if trial is not None and trial.is_answered and trial.taken_ns is not None:
-        if now_ns < trial.taken_ns + _CALL_MAX_NS:
-            # Others would come between it and the client. If it died meanwhile, it says nothing.
+        if now_ns < trial.taken_ns + _REDIRECT_WAIT_MAX_NS:
+            # Ask the same gateway again, since another would compete with it. If it has died, this times out.
             return msgspec.structs.replace(trial, until_ns=until_ns, is_answered=False)
         kept.trial = None
         kept.not_before_ns[trial.gateway] = now_ns + _REFUSED_NS
@@ -348,13 +352,13 @@ def _next_trial(kept: _Kept, now_ns: int) -> _Trial | None:
     return None
 
 
-def _take_outcome(kept: _Kept, trial: _Trial, result: int, now_ns: int) -> None:
+def _take_outcome(kept: _TicketState, trial: _Trial, result: int, now_ns: int) -> None:
     if result == Result.CALLING:
         taken_ns = now_ns if trial.taken_ns is None else trial.taken_ns
         kept.trial = msgspec.structs.replace(
-            trial, until_ns=now_ns + _CALL_NS, taken_ns=taken_ns, is_answered=True
+            trial, until_ns=now_ns + _REDIRECT_WAIT_NS, taken_ns=taken_ns, is_answered=True
         )
-        # Others ask as soon as they suspect its gateway: that may answer, and then nothing was.
+        # Standbys ask as soon as they suspect the owner. Probe the owner in case it is a false alarm.
         if not kept.unanswered:
             kept.fetch_ns = now_ns
         return

@@ -78,7 +78,7 @@ class Backends:
         return len(self._blocks)
 
     async def kernel_sas(self) -> dict[SaId, KernelSa]:
-        """All SAs. Raises KernelError."""
+        """Return all of the kernel's SAs by ID. Raises KernelError."""
         try:
             with self.runtime.fail_after(KERNEL_TIMEOUT_S):
                 sas = await self.kernel.sas()
@@ -166,7 +166,7 @@ class Backends:
         }
 
     async def forget(self, clients: Iterable[ClientId]) -> tuple[Reasons, tuple[ClientId, ...]]:
-        """Have the IKE daemon drop clients. Returns refusals, and clients that it does not have."""
+        """Have the IKE daemon drop clients. Return the failures, and the clients that it does not have."""
         answers = await self._ask_ike(self.ike.forget_clients, {client: client for client in clients})
         strangers = tuple(
             client for client, answer in answers.items() if isinstance(answer, ClientNotHeldError)
@@ -325,7 +325,7 @@ class Backends:
         for client, state in states.items():
             self.leave(client)
             self._routed.pop(client, None)
-            # After a restart of ours the kernel has routes that we do not remember.
+            # After gossipsa restarts, the kernel has routes that this instance did not record.
             self._destinations.take(client, (route.destination for route in client_routes(state)))
             destinations = self._destinations.of(client)
             unused[client] = self._destinations.release(client)

@@ -1,4 +1,4 @@
-"""Finds out whether clients of other gateways could be taken over here. Changes nothing."""
+"""Checks whether this gateway could take over other gateways' clients. Changes nothing."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from gossipsa.core.model.inputs import ClientsChecked
 
 
 class ClientChecker:
-    """Asks kernel and IKE daemon, in that order: the first reason counts."""
+    """Checks that a client's traffic can be blocked, then asks the IKE daemon. The first failure counts."""
 
     def __init__(self, backends: Backends) -> None:
         self._backends = backends
 
     async def check(self, effect: CheckClients) -> ClientsChecked:
-        """Answers for every client of which anything can be said now."""
+        """Return a result for each client that can be checked now."""
         states = dict(effect.clients)
         _, reasons = blocks_of(states)
         reasons |= await self._backends.check_clients(

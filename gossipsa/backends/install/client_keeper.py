@@ -28,8 +28,9 @@ from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
 SENT_MARGIN = 4096
-"""Numbers left out when an SA is installed anew: packets that had passed the block when it came may have been
-numbered after the counters were read, and a large one has a number for each of its segments."""
+"""Sequence numbers skipped when an SA is reinstalled. Packets already past the block may be numbered after
+the counters are read, and a large packet uses one number per segment.
+"""
 
 _ADOPTED_AT_ONCE = 256
 """About 10 ms of work."""
@@ -234,7 +235,7 @@ def _fences_as_before(state: ClientState, sas: Sas) -> tuple[list[SetPacketLimit
     numbers: list[SetNumbers] = []
     for child in state.children:
         outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
-        # The margin must leave a number, or the limit would end what is restored.
+        # The margin must leave one number free, or the packet limit would expire the restored SA.
         sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound) - 1))
         limits.append(limit_as_before(outbound, sent=sent))
         numbers.append(SetNumbers(id=outbound.id, sent=sent))

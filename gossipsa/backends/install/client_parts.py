@@ -1,4 +1,4 @@
-"""What one client is made of in the kernel: SAs, what must be blocked, routes."""
+"""Derives a client's kernel objects from its state: SA IDs, outbound blocks and routes."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ SaPair = tuple[SaId, SaId]
 """The SAs of a CHILD_SA: outbound, inbound."""
 
 Pair = tuple[Prefix, Prefix | None]
-"""The client's side of some traffic and the gateway's; None for whatever is there."""
+"""Traffic between a client's network and a network on the gateway's side. None matches any address."""
 
 
 class UnblockableError(CallerError):
-    """A client with everything on both ends: its block would silence the gateway itself."""
+    """Both of a client's traffic selectors cover all addresses, so a block would cut off the gateway too."""
 
 
 def inbound_id(state: ClientState, child: ChildSa) -> SaId:
@@ -40,13 +40,13 @@ def outbound_id(state: ClientState, child: ChildSa) -> SaId:
 
 
 def sa_ids(state: ClientState) -> tuple[SaId, ...]:
-    """All SAs of a client; the outbound ones first, as those must be gone first."""
+    """Return a client's SA IDs, with the outbound ones first because they must be deleted first."""
     pairs = sa_pairs(state)
     return (*[outbound for outbound, _ in pairs], *[inbound for _, inbound in pairs])
 
 
 def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
-    """What a client's CHILD_SAs carry, each pair once; its virtual addresses in any case."""
+    """Return the distinct network pairs of a client's CHILD_SAs. Its virtual IPs are always covered."""
     pairs: dict[Pair, None] = {}
     for child in state.children:
         local = dict.fromkeys(map(covering_prefix, child.local_selectors))
@@ -62,10 +62,10 @@ def traffic_pairs(state: ClientState) -> tuple[Pair, ...]:
 
 
 def outbound_blocks(state: ClientState) -> tuple[OutboundBlock, ...]:
-    """What holds back all ESP towards a client: a block a pair, so that clients can share them.
+    """Return the blocks that stop all ESP to a client: one per pair, so that clients can share them.
 
     Raises:
-        UnblockableError: nothing narrower than everything would do.
+        UnblockableError: a block would have to cover all traffic.
     """
     return tuple(map(block_of, _blockable(traffic_pairs(state))))
 
@@ -73,7 +73,7 @@ def outbound_blocks(state: ClientState) -> tuple[OutboundBlock, ...]:
 def blocks_of(
     states: Mapping[ClientId, ClientState],
 ) -> tuple[dict[ClientId, tuple[Pair, ...]], dict[ClientId, str]]:
-    """What to block of several clients, and why those that are not among them cannot be blocked."""
+    """Return the pairs to block for each client, and the reasons for the clients that cannot be blocked."""
     blocks, reasons = {}, {}
     for client, state in states.items():
         try:
@@ -84,7 +84,7 @@ def blocks_of(
 
 
 def block_of(pair: Pair) -> OutboundBlock:
-    """As the kernel is told."""
+    """Convert a pair of networks to the kernel interface's `OutboundBlock`."""
     remote, local = pair
     return OutboundBlock(_everything_in(remote), () if local is None else _everything_in(local))
 
@@ -124,7 +124,7 @@ def _route(
 ) -> ClientRoute:
     carriers = tuple([SaId(child.outbound_spi, towards) for child in children])
     if network.length == network.width:
-        # One host: whatever goes there is for the client.
+        # A host route: all traffic to this address is for the client, whatever its source.
         host = network.ends()[0] if leased is None else leased
         return ClientRoute(destination=host, towards=towards, carriers=carriers, is_leased=leased is not None)
     sources = (covering_network(selector) for child in children for selector in child.local_selectors)
@@ -137,7 +137,7 @@ def _route(
 
 
 def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
-    """Of every CHILD_SA."""
+    """Return the outbound and inbound SA IDs of each CHILD_SA."""
     pairs = []
     for child in state.children:
         local, remote = ends_of(child, state.ike_sa)
@@ -146,7 +146,7 @@ def sa_pairs(state: ClientState) -> tuple[SaPair, ...]:
 
 
 def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:
-    """None unless both SAs are in the kernel."""
+    """Return a CHILD_SA's counters, or None unless both of its SAs are in the kernel."""
     outbound, inbound = sas.get(pair[0]), sas.get(pair[1])
     if outbound is None or inbound is None:
         return None
@@ -160,12 +160,12 @@ def counters_of(sas: Sas, pair: SaPair) -> SaCounters | None:
 
 
 def counters_in(sas: Sas, state: ClientState) -> tuple[SaCounters, ...]:
-    """Counters of every CHILD_SA both of whose SAs are in the kernel."""
+    """Return the counters of each CHILD_SA that has both SAs in the kernel."""
     return tuple(found for pair in sa_pairs(state) if (found := counters_of(sas, pair)) is not None)
 
 
 def children_in(sas: Sas, state: ClientState) -> tuple[ChildSa, ...]:
-    """CHILD_SAs that the kernel has whole. Right after a rekey the old one may be half gone."""
+    """Return the CHILD_SAs that have both SAs in the kernel. Just after a rekey, the old one may lack one."""
     return tuple(
         child
         for child in state.children

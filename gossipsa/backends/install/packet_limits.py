@@ -1,4 +1,7 @@
-"""Soft and hard packet limits: fences of sequence numbers, since the packet counter counts with them."""
+"""Computes the soft and hard packet limits that keep an SA within its range of sequence numbers.
+
+This works because an SA's packet counter advances together with its sequence number.
+"""
 
 from __future__ import annotations
 
@@ -8,59 +11,61 @@ from gossipsa.backends.kernel.backend import KernelSa, SaId, SetPacketLimit
 from gossipsa.ipsec.lanes import CREATOR_REKEY, LANE_PACKETS, SHARED_END, SHARED_FIRST
 
 CREATOR_LAST = SHARED_FIRST - 1
-"""Highest number that is the creator's without a lane."""
+"""The highest sequence number that a key's creator may use without a lane."""
 
 
 _CREATOR_NEAR = CREATOR_REKEY // 2
-"""Here a creator's key is fenced. The next 2^28 numbers last 30 s at 100 Gbit/s: time for many readings."""
+"""A creator's SA gets its limit at this number. The next 2^28 numbers last 30 s at 100 Gbit/s, which allows
+for many readings of the counters.
+"""
 
 
 def creator_limit(sa: KernelSa) -> SetPacketLimit:
-    """Fences the key of a creator; the soft limit asks for the rekey that makes a new one.
+    """Return the limits for a key that this gateway negotiated. The soft limit triggers a rekey.
 
-    The IKE daemon may have limits of its own, with a rekey before them. A key that came beyond its numbers in
-    hours without gossipsa goes on until it is replaced.
+    Lower limits that the IKE daemon has set are kept. An SA that passed its range while gossipsa was not
+    running may continue until it is rekeyed.
     """
     last = CREATOR_LAST if sa.sent < CREATOR_LAST else sa.sent + LANE_PACKETS
     return SetPacketLimit(id=sa.id, soft=CREATOR_REKEY, hard=last, keeps_lower=True)
 
 
 def needs_fence(sa: KernelSa) -> bool:
-    """True if nothing keeps an outbound SA from using numbers that others may have, and it comes near them.
+    """Return True if an outbound SA is nearing the shared region and has no limit to stop it there.
 
-    A network device that numbers packets itself tells the kernel no numbers, but how many packets there were.
+    With hardware offload the kernel may know only the packet count, not the sequence number.
     """
     return max(sa.sent, sa.packets) >= _CREATOR_NEAR and sa.packet_limit > CREATOR_LAST and not is_in_lane(sa)
 
 
 def lane_limit(sa: SaId, *, sent: int, last: int) -> SetPacketLimit:
-    """Fences an SA at `last`. The soft limit leaves the last quarter of the range for what must follow."""
+    """Return limits that stop an SA at `last`. The soft limit leaves a quarter of the range to react in."""
     assert sent <= last
     return SetPacketLimit(id=sa, soft=sent + (last - sent) * 3 // 4, hard=last)
 
 
 def is_fenced(sa: KernelSa) -> bool:
-    """True if the kernel stops the SA before numbers that nobody may use."""
+    """Return True if the SA's packet limit stops it before the end of the shared region."""
     return sa.packet_limit < SHARED_END
 
 
 def is_in_lane(sa: KernelSa) -> bool:
-    """True if an outbound SA was installed by a taker, and is fenced there."""
+    """Return True if an outbound SA was installed by a takeover and is limited to a lane."""
     return sa.sent >= CREATOR_LAST and is_fenced(sa)
 
 
 def last_number_of(sa: KernelSa) -> int:
-    """The highest number that an outbound SA in the kernel may send. Not above `sent`: none is left.
+    """Return the highest number that an outbound SA may send. None is left unless it exceeds `sa.sent`.
 
-    An SA without a fence is its creator's, who did not come to fence it yet.
+    An SA without a packet limit belongs to its creator, which has not set the limit yet.
     """
     return sa.packet_limit if is_fenced(sa) else CREATOR_LAST
 
 
 def limit_as_before(sa: KernelSa, *, sent: int) -> SetPacketLimit:
-    """The limit of an SA that is installed anew and goes on after `sent` with its own numbers."""
+    """Return the limits for a reinstalled SA that continues after `sent` in its previous range."""
     last = last_number_of(sa)
     if sent < CREATOR_REKEY < last:
-        # Limits that the IKE daemon has just set count from zero.
+        # Override the IKE daemon's new limits, which assume a count from zero.
         return msgspec.structs.replace(creator_limit(sa), keeps_lower=False)
     return lane_limit(sa.id, sent=sent, last=last)

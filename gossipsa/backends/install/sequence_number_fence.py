@@ -1,4 +1,4 @@
-"""Fences and moves the sequence numbers of outbound SAs that are in use."""
+"""Changes SAs that are in use: sets packet limits, advances sequence numbers and requests rekeys."""
 
 from __future__ import annotations
 
@@ -24,23 +24,24 @@ from gossipsa.ipsec.security_association import ClientState
 
 
 class SequenceNumberFence:
-    """Carries out MoveNumbers, CloseWindow and rekeys, in batches of one kind, and fences own keys."""
+    """Carries out batches of MoveNumbers, CloseWindow and rekey effects, and limits locally negotiated
+    SAs."""
 
     def __init__(self, backends: Backends, *, report: Callable[[Report], None]) -> None:
         self._backends = backends
         self._report = report
         self._fenced: set[SaId] = set()
-        """SAs near the numbers of others whose limits were set."""
+        """SAs near the shared region whose limits have been set."""
         self._unfenceable: frozenset[ClientId] = frozenset()
-        """Clients with SAs whose limits were refused at the last reading: reported once."""
+        """Clients whose limits the kernel refused at the last reading, so that each is reported only once."""
 
     async def fence_creators(self, clients: Mapping[ClientId, ClientState], sas: Sas) -> None:
-        """Fence keys that were made here, once their numbers come near those that others may use.
+        """Set packet limits on locally negotiated SAs whose sequence numbers are nearing the shared region.
 
-        That is all that is ever written to the SAs of a client that this gateway negotiated.
+        This is the only change that gossipsa makes to the SAs of a client that this gateway negotiated.
 
         Args:
-            sas: of the kernel's, at least all that need a fence.
+            sas: the kernel's SAs, including at least all that need a limit.
         """
         near = {sa_id for sa_id, sa in sas.items() if needs_fence(sa)}
         self._fenced &= near
@@ -63,10 +64,10 @@ class SequenceNumberFence:
         self._unfenceable = frozenset(reasons)
 
     async def move(self, batch: Sequence[MoveNumbers]) -> tuple[Input, ...]:
-        """Let SAs go on in another range of numbers.
+        """Move outbound SAs to a new range of sequence numbers.
 
-        Outbound is blocked while numbers and limit do not go together: between a raised limit and the jump
-        an SA could run on into numbers that are not ours; with the jump before the limit it would expire.
+        Traffic is blocked until both the number and the limit are set. With only the limit raised, an SA
+        could run into another gateway's numbers. With only the number raised, it would expire.
         """
         backends, kernel = self._backends, self._backends.kernel
         wanted_ids = [
@@ -117,7 +118,7 @@ class SequenceNumberFence:
         return ()
 
     async def close_windows(self, batch: Sequence[CloseWindow]) -> tuple[Input, ...]:
-        """Count what a former owner received as received here."""
+        """Mark the packets that a former owner received as received here, so they cannot be replayed."""
         changes: dict[ClientId, list[SetNumbers]] = {}
         for effect in batch:
             inbound = {child.inbound_spi: inbound_id(effect.state, child) for child in effect.state.children}
@@ -136,7 +137,7 @@ class SequenceNumberFence:
         return ()
 
     async def rekey(self, batch: Sequence[RekeyChild]) -> tuple[Input, ...]:
-        """Have CHILD_SAs replaced. The IKE daemon is asked for those of which the kernel cannot tell it."""
+        """Rekey CHILD_SAs through a soft expiry in the kernel, or else by asking the IKE daemon."""
         wanted = {
             effect.client: (effect.state, child)
             for effect in batch
@@ -156,7 +157,7 @@ class SequenceNumberFence:
         return ()
 
     async def ask_for_rekeys(self, batch: Sequence[RekeyIkeSa | RekeyUnknownChildren]) -> tuple[Input, ...]:
-        """Those that only the IKE daemon can be told of, one after the other."""
+        """Ask the IKE daemon, one client at a time, for the rekeys that the kernel cannot trigger."""
         ike = self._backends.ike
         for effect in batch:
             rekey = ike.rekey_ike_sa if isinstance(effect, RekeyIkeSa) else ike.rekey_unknown_children

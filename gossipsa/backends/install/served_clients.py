@@ -1,7 +1,7 @@
-"""Whose traffic this gateway carries now: none of it is touched for another client's sake.
+"""Tracks the traffic of the clients served here, so that work on another client never disturbs it.
 
-A record may outlive its client's connection: the client has connected anew, under another id, perhaps to this
-gateway, and here somebody still tries to take the old one over, or clears away what it left.
+A record can outlive its connection. The peer may have reconnected to this gateway under a new client ID while
+the gateway is still taking over, or cleaning up, the old client with the same addresses.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from gossipsa.ipsec.security_association import ClientState
 
 
 class ServedClients:
-    """What clients send and receive, as networks at both ends."""
+    """The served clients' traffic, as pairs of remote and local networks."""
 
     def __init__(self) -> None:
         self._pairs: dict[ClientId, tuple[Pair, ...]] = {}
@@ -24,19 +24,19 @@ class ServedClients:
         return client in self._pairs
 
     def take(self, client: ClientId, state: ClientState) -> None:
-        """The client is served here, with these selectors and no others."""
+        """Mark a client as served, replacing its previous traffic selectors."""
         self.leave(client)
         self._pairs[client] = traffic_pairs(state)
         for remote, _ in self._pairs[client]:
             self._by_remote.add(remote, client)
 
     def leave(self, client: ClientId) -> None:
-        """The client is gone, or being removed."""
+        """Forget a client that is gone or being removed."""
         for remote, _ in self._pairs.pop(client, ()):
             self._by_remote.remove(remote, client)
 
     def user_of(self, pair: Pair, *, besides: ClientId) -> ClientId | None:
-        """Another client, traffic of which lies between these networks."""
+        """Return a served client other than `besides` whose traffic overlaps `pair`, if there is one."""
         remote, local = pair
         for client in self._by_remote.overlapping(remote):
             if client != besides and any(

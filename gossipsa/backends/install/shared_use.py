@@ -1,4 +1,4 @@
-"""Things in the kernel that two clients may need at once, such as a block towards one address."""
+"""Reference counting for kernel objects that clients can share, such as a block or a route."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ Thing = TypeVar("Thing", bound=Hashable)
 
 
 class SharedUse(Generic[Thing]):
-    """Remembers who needs what: a thing may go when the last of them lets go."""
+    """Tracks which clients use each object. An object may be deleted when its last user releases it."""
 
     def __init__(self) -> None:
         self._users: dict[Thing, dict[ClientId, None]] = {}
         self._used: dict[ClientId, dict[Thing, None]] = {}
 
     def take(self, client: ClientId, things: Iterable[Thing]) -> None:
-        """The client needs these, along with what it needs already."""
+        """Add objects to those that a client uses."""
         for thing in things:
             self._users.setdefault(thing, {})[client] = None
             self._used.setdefault(client, {})[thing] = None
 
     def release(self, client: ClientId) -> tuple[Thing, ...]:
-        """The client needs nothing any more. Returns what nobody needs now."""
+        """Release all of a client's objects. Return those that now have no user."""
         unused = []
         for thing in self._used.pop(client, {}):
             users = self._users[thing]
@@ -35,19 +35,18 @@ class SharedUse(Generic[Thing]):
         return tuple(unused)
 
     def drop(self, thing: Thing) -> None:
-        """Nobody has it any more, whoever needs it."""
+        """Forget an object, even if clients still use it."""
         for client in self._users.pop(thing, {}):
             del self._used[client][thing]
 
     def of(self, client: ClientId) -> tuple[Thing, ...]:
-        """What a client needs."""
+        """Return the objects that a client uses."""
         return tuple(self._used.get(client, ()))
 
     def users_of(self, thing: Thing) -> tuple[ClientId, ...]:
         return tuple(self._users.get(thing, ()))
 
     def __contains__(self, thing: object) -> bool:
-        """True if somebody needs it."""
         return thing in self._users
 
     def __len__(self) -> int:

@@ -1,4 +1,4 @@
-"""Audits as messages: owners compare fingerprints with their replicas, and both find out what differs."""
+"""Dispatches audit messages, with which an owner and its replicas find and repair differing copies."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ AuditMessage = AuditShards | ShardDifference | AskCells | AskVersions | TellVers
 
 
 class RecordAntiEntropy:
-    """Both sides of an audit: of our own clients' copies elsewhere, and of the copies here."""
+    """Both roles in an audit: owner of this gateway's records, and replica of other gateways' records."""
 
     def __init__(self, *, auditor: Auditor, audited: Audited, outbox: Outbox) -> None:
         self._auditor = auditor
@@ -25,19 +25,19 @@ class RecordAntiEntropy:
         self._outbox = outbox
 
     def tick(self, *, now_ns: int) -> None:
-        """Asks, if it is time."""
+        """Send the audit requests that are due."""
         for to, question in self._auditor.tick(now_ns=now_ns):
             self._outbox.send(to, question)
 
     def gateway_alive(self, holder: GatewayInstance, *, now_ns: int) -> None:
-        """A gateway is back that may keep copies."""
+        """Schedule an audit of a gateway that is alive again and may still hold copies."""
         self._auditor.compare_soon(holder, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return self._auditor.next_deadline_ns()
 
     def hear(self, sender: GatewayInstance, message: AuditMessage) -> None:
-        """The next step of an audit."""
+        """Handle an audit message and send the reply, if there is one."""
         match message:
             case AuditShards():
                 self._answer(sender, self._audited.hear_audit(sender.gateway, message))

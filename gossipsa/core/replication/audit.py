@@ -1,13 +1,14 @@
-"""Anti-entropy: an owner has each replica's records compared with what it believes to be there.
+"""Anti-entropy: an owner checks that each replica holds the records that the owner expects.
 
-All shards of all replicas are compared once an interval, those of a replica that is back soon after, and all
-soon after a client was released. A fingerprint a shard finds equal ones; of the others, cells of a rateless
-table (`iblt`) tell which records differ. Those that the replica lacks, or has in another version, are sent
-again; those that it should not have any more are dropped. A question follows what is under way in the same
-stream, and so fingerprints are of the versions sent: a busy owner finds no differences that are none. Records
-whose latest version is unacknowledged are not sent again: they are being told already.
+Every replica is audited once per interval, and also soon after it returns or a client is released. One
+fingerprint per shard identifies the shards that differ. Cells of a rateless table (`iblt`) then identify the
+records. Missing or outdated records are sent again, and superfluous ones are dropped.
 
-A replica remembers nothing of an audit: every question says all that its answer needs.
+An audit request follows the records in flight on the same TCP connection, so fingerprints cover the versions
+sent and a busy owner sees no false differences. Records whose latest version is unacknowledged are left to
+normal retransmission.
+
+The replica is stateless: each request contains everything needed to answer it.
 """
 
 from __future__ import annotations
@@ -44,28 +45,28 @@ from gossipsa.identifiers import GatewayInstance, GatewayName
 
 _MS = 1_000_000
 _STEP_NS = 25 * _MS
-"""Between two questions: other work has its turn between them. None waits for an answer."""
+"""Pause between audit requests, so that other work can run. A request does not wait for earlier responses."""
 _RETURN_WAIT_NS = 5_000 * _MS
 _ANSWER_WAIT_NS = 5_000 * _MS
 _RECORDS_A_QUESTION_MAX = 1_024
-"""So many records are hashed in 2 ms, and put into cells in 8 ms if very many of them differ."""
-_DEARER_IF_DIFFERENT = 4
+"""Hashing this many records takes 2 ms. Building their cells, if very many differ, takes 8 ms."""
+_DIFFERENCE_COST_FACTOR = 4
 _AUDITS_MAX = 64
-"""Questions open at once."""
-_CELLS_A_SYMBOL = 1.6
+"""Limit on outstanding audit requests."""
+_CELLS_PER_SYMBOL = 1.6
 _CELLS_MIN = 12
 _FINGERPRINT = struct.Struct("!Q")
 _VERSION = struct.Struct("!16sQ16sQ")
 
 
 def symbol_of(record: ClientRecord | RecordVersion, salt: bytes) -> int:
-    """A record in its present version, as 64 bits."""
+    """Hash a record's client ID and version to a 64-bit symbol."""
     text = _VERSION.pack(record.client, record.epoch.counter, record.epoch.boot, record.sequence)
     return int.from_bytes(hashlib.blake2b(text, digest_size=8, key=salt).digest(), "big")
 
 
 def fingerprint(symbols: Iterable[int]) -> int:
-    """Of a set of symbols: equal for equal sets, and different, but for bad luck, for different ones."""
+    """Combine a set of symbols into one value. Different sets collide only by chance."""
     return reduce(xor, symbols, 0)
 
 
@@ -77,11 +78,11 @@ class _Audit(msgspec.Struct):
 
 
 class Auditor:
-    """The owner's side.
+    """The owner's side of an audit.
 
     Args:
-        interval_ns: in which all shards of all replicas are compared once.
-        entropy: for salts: nobody can prepare records whose fingerprints are those of others.
+        interval_ns: time between audits of all shards on all replicas.
+        entropy: source of salts, which keep an attacker from preparing records with colliding fingerprints.
     """
 
     def __init__(self, *, replicator: Replicator, interval_ns: int, entropy: Callable[[int], bytes]) -> None:
@@ -90,23 +91,23 @@ class Auditor:
         self._entropy = entropy
         self._waiting: dict[GatewayInstance, deque[int]] = {}
         self._returned_ns: dict[GatewayInstance, int] = {}
-        """When a replica is compared that is back, or has to know of a release: the next one first."""
+        """When to audit each replica that has returned or must learn of a release, earliest first."""
         self._audits: dict[bytes, _Audit] = {}
         self._round_ns: int | None = None
         self._step_ns = 0
         self._differing = 0
 
     def compare_all(self, holder: GatewayInstance) -> None:
-        """Compare all that a replica holds of ours, beginning with the next tick."""
+        """Queue an audit of all shards on a replica, starting with the next tick."""
         self._waiting[holder] = deque(range(SHARD_COUNT))
 
     def compare_soon(self, holder: GatewayInstance, *, now_ns: int) -> None:
-        """Compare all that a replica holds that is back, once what it missed has been told."""
+        """Schedule a full audit of a returning replica, after it has had time to receive missed updates."""
         self._returned_ns.pop(holder, None)
         self._returned_ns[holder] = now_ns + _RETURN_WAIT_NS
 
     def tick(self, *, now_ns: int) -> list[tuple[GatewayName, AuditShards]]:
-        """The questions that are due."""
+        """Return the audit requests that are due."""
         if self._round_ns is None:
             self._round_ns = now_ns + self._interval_ns
         elif now_ns >= self._round_ns:
@@ -129,7 +130,7 @@ class Auditor:
         return self._ask(now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        """None before the first tick."""
+        """Return when `tick` is next due, or None before the first tick."""
         if self._waiting or self._round_ns is None:
             return self._step_ns if self._waiting else None
         return min(self._round_ns, next(iter(self._returned_ns.values()), self._round_ns))
@@ -137,7 +138,7 @@ class Auditor:
     def hear_difference(
         self, sender: GatewayInstance, message: ShardDifference
     ) -> AskCells | AskVersions | None:
-        """A replica holds something else than we believe. Returns the next question, if there is one."""
+        """Decode a replica's cells and resend the records it lacks. Return the next request, if any."""
         audit = self._audits.get(message.salt)
         if audit is None or audit.holder != sender or not set(message.shards) <= set(audit.shards):
             return None
@@ -162,7 +163,7 @@ class Auditor:
         lacking = [records[symbol].client for symbol in sorted(ours) if symbol in records]
         self._differing += len(lacking)
         if lacking or found is None:
-            # What is sent again takes the place of what the replica has: only then are others superfluous.
+            # Resent records replace the replica's versions. A later audit finds what is superfluous.
             del self._audits[message.salt]
             self._replicator.send_again(audit.holder, lacking)
             return None
@@ -170,10 +171,10 @@ class Auditor:
         return AskVersions(salt=message.salt, shards=audit.shards, symbols=symbols)
 
     def hear_versions(self, sender: GatewayInstance, message: TellVersions) -> ReleaseRecords | None:
-        """What a replica holds, and we did not expect: it has to go unless it belongs there by now.
+        """Have a replica drop the unexpected records that it reports, unless they now belong there.
 
         Returns:
-            Those that we have released: the replica may not have heard of it.
+            A repeated release for those clients that we have released, in case the replica missed it.
         """
         released = []
         for version in message.versions:
@@ -185,7 +186,7 @@ class Auditor:
         return ReleaseRecords(versions=tuple(released)) if released else None
 
     def take_differing(self) -> int:
-        """Records found to differ since the last call."""
+        """Return the number of differing records found since the last call."""
         differing, self._differing = self._differing, 0
         return differing
 
@@ -197,11 +198,11 @@ class Auditor:
                 del self._waiting[holder]
                 continue
             if len(self._audits) >= _AUDITS_MAX or not self._replicator.has_caught_up(holder):
-                # Much of the difference is known, and dear to find.
+                # A lagging replica has many known differences, which would be expensive to decode.
                 continue
             salt = self._entropy(SALT_BYTES)
             shards, prints, hashed = [], [], 0
-            surplus = _DEARER_IF_DIFFERENT * self._replicator.surplus_at(holder) // SHARD_COUNT
+            surplus = _DIFFERENCE_COST_FACTOR * self._replicator.surplus_at(holder) // SHARD_COUNT
             while waiting and hashed < _RECORDS_A_QUESTION_MAX:
                 shard = waiting.popleft()
                 symbols = [symbol_of(each, salt) for each in self._replicator.versions_sent(holder, shard)]
@@ -224,18 +225,18 @@ class Auditor:
     def _forget(self, now_ns: int) -> None:
         for salt, audit in list(self._audits.items()):
             if now_ns - audit.asked_ns >= _ANSWER_WAIT_NS:
-                # No answer means no difference, or a broken stream: the next round tells.
+                # No response means no difference, or a broken connection. The next round checks again.
                 del self._audits[salt]
 
 
 class Audited:
-    """The replica's side: answers for the records of the owner that asks."""
+    """The replica's side of an audit. It answers only for records of the requesting owner."""
 
     def __init__(self, store: RecordStore) -> None:
         self._store = store
 
     def hear_audit(self, owner: GatewayName, message: AuditShards) -> ShardDifference | None:
-        """None if everything is as the owner believes, or the question makes no sense."""
+        """Return cells for the differing shards, or None if all match or the request is malformed."""
         if len(message.fingerprints) != _FINGERPRINT.size * len(message.shards):
             return None
         expected = [number for (number,) in _FINGERPRINT.iter_unpack(message.fingerprints)]
@@ -251,7 +252,7 @@ class Audited:
         return ShardDifference(salt=message.salt, shards=tuple(differing), first=0, cells=cells.encode())
 
     def hear_ask_cells(self, owner: GatewayName, message: AskCells) -> ShardDifference:
-        """More cells of the same records."""
+        """Return further cells for the same shards."""
         symbols = self._all_symbols(owner, message.shards, message.salt)
         end = min(message.first + message.count, CELLS_MAX)
         cells = Cells(symbols, first=min(message.first, end), end=end)
@@ -260,7 +261,7 @@ class Audited:
         )
 
     def hear_ask_versions(self, owner: GatewayName, message: AskVersions) -> list[TellVersions]:
-        """What the symbols stand for, in messages of a bounded length."""
+        """Return the record versions behind the requested symbols, split into messages of bounded size."""
         wanted = frozenset(message.symbols)
         versions = [
             version
@@ -283,11 +284,11 @@ class Audited:
 
 
 def _cells_for(differing: int, *, of: int) -> int:
-    """Cells that will probably do, if so many of the shards that were asked for differ.
+    """Estimate the cells needed when `differing` out of `of` audited shards differ.
 
-    Records fall into shards at random, so that the number of shards hit tells how many were thrown; a record
-    in two versions is two symbols.
+    Records hash to shards uniformly, so the number of differing shards gives an estimate of the number of
+    differing records. A record that exists in two versions contributes two symbols.
     """
     hit = min(differing, of - 0.5) / of
     records = log(1 - hit) / log(1 - 1 / of) if of > 1 else differing
-    return min(CELLS_MAX, max(_CELLS_MIN, round(2 * records * _CELLS_A_SYMBOL)))
+    return min(CELLS_MAX, max(_CELLS_MIN, round(2 * records * _CELLS_PER_SYMBOL)))

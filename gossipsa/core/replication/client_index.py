@@ -1,4 +1,4 @@
-"""Clients by something that they go by, and may share: a peer, a virtual address, an IKE_SA."""
+"""An index from a key that clients may share (peer, virtual IP, IKE_SA) to client IDs."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ K = TypeVar("K", bound=Hashable)
 
 
 class ClientIndex(Generic[K]):
-    """Kept up to date by whoever keeps the records.
+    """A multimap from keys to clients, updated by the class that holds the records.
 
-    Even an IKE_SA may be that of two clients: a gateway that finds one without its record gives it a new id.
-    Whichever of them goes, the other one is still found.
+    Even an IKE_SA can belong to two clients, because a gateway that finds an IKE_SA without a record gives it
+    a new client ID. Removing either client leaves the other in the index.
     """
 
     def __init__(self) -> None:
         self._clients: dict[K, tuple[ClientId, ...]] = {}
 
     def replace(self, client: ClientId, before: tuple[K, ...], after: tuple[K, ...]) -> None:
-        """A client has other keys, each of them once."""
+        """Change a client's keys from `before` to `after`. Neither may contain duplicates."""
         if before == after:
             return
         for key in before:
@@ -32,16 +32,16 @@ class ClientIndex(Generic[K]):
             self._clients[key] = (*self._clients.get(key, ()), client)
 
     def of(self, key: K) -> tuple[ClientId, ...]:
-        """The clients that have a key, in the order in which they got it."""
+        """Return the clients with this key, in insertion order."""
         return self._clients.get(key, ())
 
     def latest(self, key: K) -> ClientId | None:
-        """The client that got a key last."""
+        """Return the client most recently added under this key."""
         clients = self._clients.get(key)
         return clients[-1] if clients else None
 
     def with_any(self, keys: Iterable[K]) -> tuple[ClientId, ...]:
-        """The clients that have one of these keys, each once."""
+        """Return the clients with any of these keys, without duplicates."""
         clients: tuple[ClientId, ...] = ()
         for key in keys:
             clients += self._clients.get(key, ())

@@ -1,7 +1,7 @@
-"""The way of sequence numbers to one replica: the latest of each client, until the replica has them.
+"""Delivery of each client's latest ESP sequence numbers to one replica.
 
-They change with every packet, and so travel apart from records: many clients in a message, which is
-acknowledged as a whole.
+Sequence numbers change with every packet, so they are sent separately from records. One message covers many
+clients and is acknowledged as a whole.
 """
 
 from __future__ import annotations
@@ -10,30 +10,31 @@ from gossipsa.core.replication.in_flight import ResendTimer
 from gossipsa.identifiers import ClientId
 
 TOLD_AT_ONCE = 512
-"""Some 2 ms of work."""
+"""Clients handled per run of the core: about 2 ms of work."""
 
 
 class CounterDelivery:
-    """What changes while messages are under way waits until all have arrived, or are lost."""
+    """Sends counters in rounds. A new round starts once all messages are acknowledged or considered lost."""
 
     def __init__(self, *, resend_interval_ns: int) -> None:
         self._timer = ResendTimer(resend_interval_ns)
         self._changed: dict[ClientId, None] = {}
         self._due: tuple[ClientId, ...] = ()
-        """The rest of very many: they go in the next runs of the core, and wait for no acknowledgement."""
+        """The rest of a large round, sent in the next runs of the core without waiting for
+        acknowledgements."""
         self._in_flight: dict[int, tuple[ClientId, ...]] = {}
-        """By number of the message."""
+        """The clients in each unacknowledged message, by message number."""
         self._sent_ns = 0
-        """When the last one was."""
+        """When the last message was sent."""
         self._heard_ns = 0
-        """When the replica last acknowledged a message, or was sent the last one."""
+        """When a message was last sent or acknowledged."""
 
     def add(self, client: ClientId) -> None:
-        """The replica may not have the client's latest numbers."""
+        """Queue a client whose latest counters the replica may lack."""
         self._changed[client] = None
 
     def take_due(self, *, now_ns: int) -> tuple[ClientId, ...]:
-        """Clients whose numbers are to be sent now. They may have gone, or be kept elsewhere, since."""
+        """Return the clients whose counters are due. Some may since have left or changed replicas."""
         if not self._due:
             if self._in_flight:
                 if now_ns < self._lost_ns():
@@ -50,22 +51,22 @@ class CounterDelivery:
         return due
 
     def sent(self, number: int, clients: tuple[ClientId, ...], *, now_ns: int) -> None:
-        """A message is under way. No two have the same number."""
+        """Record a sent message. Message numbers must be unique."""
         self._in_flight[number] = clients
         self._sent_ns = self._heard_ns = now_ns
 
     def acknowledged(self, number: int, *, now_ns: int) -> None:
-        """The replica has what a message said."""
         if self._in_flight.pop(number, None) is not None:
             self._timer.answered(after_ns=now_ns - self._sent_ns)
             self._heard_ns = now_ns
 
     def next_deadline_ns(self) -> int | None:
-        """When to go on, or what is under way counts as lost; may lie in the past."""
+        """Return when the round continues or its messages time out. The time may be in the past."""
         if self._due:
             return self._heard_ns
         return self._lost_ns() if self._in_flight else None
 
     def _lost_ns(self) -> int:
-        """A replica that is acknowledging what came before is slow: to send more would make it slower."""
+        """Return the timeout, counted from the last activity so as not to flood a replica that is only
+        slow."""
         return self._heard_ns + self._timer.wait_ns

@@ -1,6 +1,6 @@
-"""What a client demands of whoever takes it over: connection, children, algorithms, address family.
+"""What a client requires of a standby: connection, CHILD_SAs, algorithms and address family.
 
-Not its keys and message IDs: whoever could take it before a rekey can do so after it.
+Keys and message IDs are excluded, because a rekey does not change which standbys can serve the client.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _NO_KEY = Secret(b"")
 
 
 def demands_of(state: ClientState) -> ClientState:
-    """Equal for two states of one client if nothing but keys, SPIs and message IDs has changed."""
+    """Strip keys, SPIs and message IDs from a state, so that states can be compared by their requirements."""
     ike_sa = msgspec.structs.replace(
         state.ike_sa,
         spis=_NO_SPIS,
@@ -27,7 +27,7 @@ def demands_of(state: ClientState) -> ClientState:
         message_id_initiator=0,
         message_id_responder=0,
     )
-    # During a rekey a child is there twice.
+    # Remove duplicates: during a rekey, the old and the new CHILD_SA both exist.
     children = dict.fromkeys(
         msgspec.structs.replace(
             child,

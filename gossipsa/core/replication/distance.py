@@ -1,4 +1,4 @@
-"""How far gateways are, in powers of two, and slow to change: a jittering round-trip time moves no record."""
+"""Distances to other gateways, rounded and with hysteresis so that RTT jitter does not move records."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections.abc import Collection
 from gossipsa.identifiers import GatewayName
 
 NEAREST_NS = 4_000_000
-"""Closer than this is all the same: a busy host takes as long to answer."""
+"""Shorter round-trip times count as equal, because a busy host takes this long to answer."""
 _EXPONENT_MAX = 20
 
 
 class Distances:
     """Round-trip times rounded up to NEAREST_NS times a power of two.
 
-    A gateway leaves its power of two only when its time is beyond it by `hysteresis_percent`.
+    A gateway changes bucket only when its round-trip time is outside the bucket by `hysteresis_percent`.
     """
 
     def __init__(self, *, hysteresis_percent: int) -> None:
@@ -22,14 +22,14 @@ class Distances:
         self._exponents: dict[GatewayName, int] = {}
 
     def distance_ns(self, name: GatewayName, round_trip_ns: int) -> int:
-        """The rounded distance, given the present round-trip time."""
+        """Return a gateway's rounded distance, given its current round-trip time."""
         exponent = self._exponents.get(name)
         if exponent is None or not self._is_near(exponent, round_trip_ns):
             exponent = self._exponents[name] = _exponent_of(round_trip_ns)
         return NEAREST_NS << exponent
 
     def keep(self, names: Collection[GatewayName]) -> None:
-        """Forgets all others."""
+        """Forget all gateways except `names`."""
         for name in [name for name in self._exponents if name not in names]:
             del self._exponents[name]
 

@@ -1,4 +1,4 @@
-"""Copies of our records that gateways keep and should not: those have to drop them, and say so."""
+"""Asks gateways to drop copies of our records that they should no longer hold, until they acknowledge."""
 
 from __future__ import annotations
 
@@ -16,47 +16,48 @@ from gossipsa.core.replication.in_flight import UNDER_WAY_MAX, InFlight
 from gossipsa.identifiers import ClientId, GatewayName
 
 DROPS_MAX = 100_000
-"""At one gateway."""
+"""Limit on pending drops per gateway."""
 _HAND_OVER_NS = 1_000_000_000
-"""Within this time a new owner has copies of its own, or is found dead."""
+"""Time within which a new owner has either replicated the record or been declared dead."""
 _LEFT_NS = 10_000_000_000
-"""Within this time somebody takes a client that was released, and says so."""
+"""Time within which a standby normally takes over a released client and announces it."""
 _REMIND_NS = 5_000_000_000
 _REMINDED_NS = 60_000_000_000
-"""Else whoever has an old copy is told of the release again and again, for so long: one that has not heard
-of it refuses the client to every taker."""
+"""How long the release of an unclaimed client is repeated to gateways with an old copy. A gateway that missed
+the release would reject every claim of the client.
+"""
 _FEW = 32
 _GATHER_NS = 100_000_000
-"""Among more than a few, one that comes is told alone: all are looked at again after so long."""
-_NOBODY: Mapping[ClientId, int] = {}
+"""With more than _FEW drops pending, a new drop is sent alone and the full scan waits up to this long."""
+_NO_CLIENTS: Mapping[ClientId, int] = {}
 
 
 class Drops:
-    """What each gateway is yet to drop.
+    """The pending drops of each gateway.
 
     Args:
-        repeat_ns: after which it is told again, unless it is slow.
+        repeat_ns: retransmission interval. It grows for a slow gateway.
     """
 
     def __init__(self, *, repeat_ns: int) -> None:
         self._repeat_ns = repeat_ns
         self._versions: dict[GatewayName, dict[ClientId, RecordVersion]] = {}
         self._in_flight: dict[GatewayName, InFlight] = {}
-        """Of each that has to drop anything."""
+        """Has an entry for each gateway with pending drops."""
         self._due_ns: int | None = None
-        """None for at once, if there is anything."""
-        self._told_ns = 0
-        """When all were last looked at."""
+        """When the next full scan is due. None means at once, if any drop is pending."""
+        self._scanned_ns = 0
+        """When the last full scan ran."""
         self._fresh: dict[GatewayName, dict[ClientId, None]] = {}
-        """Those that came since."""
+        """Drops added since the last call of `take_due`."""
         self._absent: frozenset[GatewayName] = frozenset()
-        """Those that could not be told last time."""
+        """Gateways with pending drops that were not alive at the last full scan."""
         self._reminded_ns: dict[GatewayName, int] = {}
         self._successors: dict[ClientId, tuple[GatewayName, int]] = {}
-        """Of clients to be dropped: who owns them now, and when drops may begin."""
+        """For clients with a pending drop: the new owner, and the earliest time to send the drop."""
 
     def add(self, gateway: GatewayName, version: RecordVersion) -> None:
-        """A gateway has to drop a record, in this version or an earlier one."""
+        """Ask a gateway to drop a record in this or an earlier version."""
         if gateway not in self._versions:
             self._versions[gateway] = {}
             self._in_flight[gateway] = InFlight(resend_interval_ns=self._repeat_ns)
@@ -65,10 +66,10 @@ class Drops:
             self._in_flight[gateway].forget(version.client)
             versions[version.client] = version
             self._fresh.setdefault(gateway, {})[version.client] = None
-        self._tell_soon(len(versions))
+        self._schedule_scan(len(versions))
 
     def cancel(self, gateway: GatewayName, client: ClientId) -> None:
-        """A gateway keeps a client's record again, or has dropped it."""
+        """Cancel a pending drop, because the gateway is a replica again or has dropped the record."""
         versions = self._versions.get(gateway)
         if versions is not None and versions.pop(client, None) is not None:
             self._in_flight[gateway].forget(client)
@@ -78,37 +79,39 @@ class Drops:
             self._forget_successor(client)
 
     def acknowledged(self, gateway: GatewayName, versions: tuple[RecordVersion, ...], *, now_ns: int) -> None:
-        """A gateway has dropped these. It may have had a newer one since, and is yet to drop that."""
+        """Complete the acknowledged drops. A pending drop of a newer version remains."""
         for version in versions:
             wanted = self._versions.get(gateway, {}).get(version.client)
             if wanted is not None and (wanted.epoch, wanted.sequence) <= (version.epoch, version.sequence):
                 self._in_flight[gateway].acknowledged(version.client, now_ns=now_ns)
                 self.cancel(gateway, version.client)
         if gateway in self._versions:
-            # There are more.
+            # More drops are pending. After a full message, send the next one at once.
             is_full = len(versions) == CLIENTS_A_MESSAGE_MAX
-            self._tell_soon(0 if is_full else len(self._versions[gateway]))
+            self._schedule_scan(0 if is_full else len(self._versions[gateway]))
 
     def clients_at(self, gateway: GatewayName) -> tuple[ClientId, ...]:
-        """Whose records a gateway is yet to drop."""
+        """Return the clients whose records a gateway has yet to drop."""
         return tuple(self._versions.get(gateway, ()))
 
     def count_at(self, gateway: GatewayName) -> int:
         return len(self._versions.get(gateway, ()))
 
     def wait_for(self, client: ClientId, successor: GatewayName, *, now_ns: int) -> None:
-        """A client has a new owner: it gets a moment to have copies of its own, and as long as it does not
-        live the old ones are better than none."""
+        """Delay a client's drops so that its new owner can replicate first.
+
+        The drops also wait while the new owner is not alive, because old copies are better than none.
+        """
         self._successors[client] = (successor, now_ns + _HAND_OVER_NS)
 
     def succeeded(self, client: ClientId, owner: GatewayName) -> None:
-        """A client that was ours has yet another owner."""
+        """Note that a former client of ours has changed owner again."""
         known = self._successors.get(client)
         if known is not None:
             self._successors[client] = (owner, known[1])
 
     def owned_again(self, client: ClientId) -> int:
-        """A client is ours. Returns the first sequence number that no drop under way can take with it."""
+        """Note that we own a client again. Return the lowest record sequence that no pending drop covers."""
         self._successors.pop(client, None)
         dropped = [versions[client] for versions in self._versions.values() if client in versions]
         return max((version.sequence + 1 for version in dropped), default=0)
@@ -118,24 +121,24 @@ class Drops:
         live: Collection[GatewayName],
         *,
         lacking: Container[ClientId] = (),
-        released: Mapping[ClientId, int] = _NOBODY,
+        released: Mapping[ClientId, int] = _NO_CLIENTS,
         now_ns: int,
     ) -> list[tuple[GatewayName, DropRecords | ReleaseRecords]]:
-        """What to tell gateways that live.
+        """Return the drops and repeated releases to send to live gateways now.
 
         Args:
-            lacking: clients that have no other copy: an old one is better than none.
-            released: clients that are left to whoever has a copy, and since when.
+            lacking: clients without a current copy. Their old copies are kept.
+            released: clients that were released to their replicas, with the time of release.
         """
         if not self._versions:
             self._due_ns = None
             self._fresh.clear()
             return []
         fresh, self._fresh = self._fresh, {}
-        # Whoever is back is told at once: it would take over what others take over too.
+        # Scan at once if a gateway has returned: with stale copies it would duplicate others' takeovers.
         looks_at_all = self._due_ns is None or now_ns >= self._due_ns or not self._absent.isdisjoint(live)
         if looks_at_all:
-            self._due_ns, self._told_ns = now_ns + self._repeat_ns, now_ns
+            self._due_ns, self._scanned_ns = now_ns + self._repeat_ns, now_ns
             self._absent = frozenset(name for name in self._versions if name not in live)
 
         def is_ripe(client: ClientId) -> bool:
@@ -177,7 +180,7 @@ class Drops:
     def _take_unclaimed(
         self, gateway: GatewayName, released: Mapping[ClientId, int], now_ns: int
     ) -> tuple[RecordVersion, ...]:
-        """Released clients for which whoever had a newer copy has not come."""
+        """Return the released clients that no standby has claimed in time, if a reminder is due."""
         if not released or now_ns < self._reminded_ns.get(gateway, now_ns - _REMIND_NS) + _REMIND_NS:
             return ()
         left = tuple(
@@ -197,18 +200,18 @@ class Drops:
     def next_deadline_ns(self) -> int | None:
         return self._due_ns
 
-    def _tell_soon(self, waiting: int) -> None:
+    def _schedule_scan(self, waiting: int) -> None:
         if waiting <= _FEW:
             self._due_ns = None
         elif self._due_ns is not None:
-            self._due_ns = min(self._due_ns, self._told_ns + _GATHER_NS)
+            self._due_ns = min(self._due_ns, self._scanned_ns + _GATHER_NS)
 
     def _is_handed_over(self, client: ClientId, live: Collection[GatewayName], now_ns: int) -> bool:
-        """False for a drop that waits for the new owner."""
+        """Return False while a client's drop must wait for the new owner."""
         successor, due_ns = self._successors.get(client, (None, 0))
         return successor is None or (now_ns >= due_ns and successor in live)
 
     def _forget_successor(self, client: ClientId) -> None:
-        """If nobody has to drop the client any more."""
+        """Forget a client's new owner once no drop of the client is pending."""
         if client in self._successors and not any(client in each for each in self._versions.values()):
             del self._successors[client]

@@ -1,9 +1,9 @@
-"""What two sets differ in, at the cost of the difference: a rateless invertible Bloom lookup table.
+"""A rateless invertible Bloom lookup table: finds the difference of two sets at a cost proportional to it.
 
-Yang, Gilad, Alizadeh: Practical Rateless Set Reconciliation, SIGCOMM 2024. Every symbol is added to an
-endless sequence of cells, to cell i with probability 1 / (1 + i / 2). The cells of two sets, subtracted from
-each other, are the cells of their difference; about 1.4 to 1.7 cells a differing symbol decode it. Whoever
-needs more cells asks for the following ones: those that are there stay useful.
+See Yang, Gilad and Alizadeh, "Practical Rateless Set Reconciliation", SIGCOMM 2024. Each symbol is added to
+cell i of an infinite sequence with probability 1 / (1 + i / 2). Subtracting the cells of two sets gives the
+cells of their difference, and about 1.4 to 1.7 cells per differing symbol decode it. If decoding fails, the
+receiver requests further cells and keeps those it has.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ _COUNTS = 1 << 16
 
 
 def check_of(symbol: int) -> int:
-    """32 bits by which a cell that holds one symbol alone is told from one that holds several."""
+    """Return the 32-bit checksum that distinguishes a cell with one symbol from a cell with several."""
     return int.from_bytes(hashlib.blake2b(symbol.to_bytes(8, "big"), digest_size=4).digest(), "big")
 
 
 def cell_indexes(symbol: int, *, end: int) -> Iterable[int]:
-    """The cells below `end` that hold a symbol, in ascending order: always cell 0, then ever fewer."""
+    """Yield the indexes below `end` of the cells that contain a symbol, ascending from cell 0."""
     state = symbol
     index = 0
     while index < end:
@@ -43,7 +43,7 @@ class Cells:
     """Cells `first` to `end` - 1 of a set of symbols.
 
     Args:
-        symbols: 64-bit numbers above 0, all different: hashes, so that nobody can choose them.
+        symbols: distinct, nonzero 64-bit numbers. Use hashes, so that an attacker cannot choose them.
     """
 
     __slots__ = ("_checks", "_counts", "_sums", "end", "first")
@@ -62,7 +62,7 @@ class Cells:
         return self.end - self.first
 
     def encode(self) -> bytes:
-        """CELL.size bytes a cell."""
+        """Serialise the cells, CELL.size bytes each."""
         return b"".join(
             CELL.pack((count + _COUNTS // 2) % _COUNTS - _COUNTS // 2, symbols, checks)
             for count, symbols, checks in zip(self._counts, self._sums, self._checks, strict=True)
@@ -70,7 +70,7 @@ class Cells:
 
     @classmethod
     def decode(cls, data: bytes, *, first: int) -> Cells:
-        """Reads `encode`. Raises ValueError for a length that is no number of cells."""
+        """Parse the output of `encode`. Raise ValueError if the length is not a multiple of CELL.size."""
         if len(data) % CELL.size:
             raise ValueError(f"{len(data)} bytes is not a whole number of IBLT cells")
         cells = cls(first=first, end=first + len(data) // CELL.size)
@@ -79,7 +79,7 @@ class Cells:
         return cells
 
     def followed_by(self, others: Cells) -> Cells:
-        """These cells and the ones after them as one."""
+        """Concatenate these cells with the cells that directly follow them."""
         assert others.first == self.end
         joined = Cells(first=self.first, end=others.end)
         joined._counts = self._counts + others._counts
@@ -88,7 +88,7 @@ class Cells:
         return joined
 
     def minus(self, others: Cells) -> Cells:
-        """The cells of the symbols that only one of the two sets has; those of `others` count negative."""
+        """Return the cells of the symmetric difference. Symbols only in `others` have negative counts."""
         assert (self.first, self.end) == (others.first, others.end)
         difference = Cells(first=self.first, end=self.end)
         difference._counts = _subtracted(self._counts, others._counts)
@@ -97,10 +97,10 @@ class Cells:
         return difference
 
     def peel(self, *, symbols_max: int) -> tuple[frozenset[int], frozenset[int]] | None:
-        """The symbols that count positive, and those that count negative; None if there are too few cells.
+        """Decode the symbols with positive and with negative counts. Return None if there are too few cells.
 
         Args:
-            symbols_max: gives up beyond so many: cells of a hostile peer may never come to an end.
+            symbols_max: give up beyond this many symbols, since malicious cells could decode forever.
         """
         assert self.first == 0
         found: dict[int, int] = {}
@@ -114,14 +114,14 @@ class Cells:
                 return None
             found[symbol] = count
             waiting.extend(self._add(symbol, -count))
-        # Cell 0 holds every symbol: it is empty when, and only when, all are found.
+        # Cell 0 contains every symbol, so it is empty exactly when all have been found.
         if not self._counts or self._counts[0] or self._sums[0] or self._checks[0]:
             return None
         mine = frozenset(symbol for symbol, count in found.items() if count > 0)
         return mine, frozenset(found) - mine
 
     def _add(self, symbol: int, count: int) -> list[int]:
-        """Returns the places that changed."""
+        """Add a symbol `count` times, and return the positions of the changed cells."""
         check = check_of(symbol)
         places = [index - self.first for index in cell_indexes(symbol, end=self.end) if index >= self.first]
         for place in places:
@@ -132,6 +132,6 @@ class Cells:
 
 
 def _subtracted(ones: Sequence[int], others: Sequence[int]) -> list[int]:
-    """Counts travel modulo 2^16; differences are far below that."""
+    """Subtract counts modulo 2^16, as they are encoded. Real differences are much smaller."""
     half = _COUNTS // 2
     return [(one - other + half) % _COUNTS - half for one, other in zip(ones, others, strict=True)]

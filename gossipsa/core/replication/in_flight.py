@@ -1,8 +1,8 @@
-"""What was sent to one gateway over a stream and is not acknowledged, and when it counts as lost.
+"""Tracks unacknowledged messages to one gateway, and decides when to retransmit.
 
-A stream loses nothing unless it breaks. Mostly the other side is slow, and what is sent again makes it
-slower: gateways that take many clients over would spend all their time on each other's repetitions. So the
-wait follows the time that answers take, as in RFC 6298.
+TCP loses nothing unless the connection breaks. A missing acknowledgement usually means that the receiver is
+slow, and retransmissions make it slower: during a large failover, gateways would spend all their time on
+duplicates. The timeout therefore adapts to the measured response time, as in RFC 6298.
 """
 
 from __future__ import annotations
@@ -10,29 +10,29 @@ from __future__ import annotations
 from gossipsa.identifiers import ClientId
 
 UNDER_WAY_MAX = 1_024
-"""Of short words about clients: others wait for room."""
+"""Window for short per-client messages, such as drops. Further clients wait."""
 _MANY = 8
-"""To repeat fewer keeps nobody busy."""
+"""Retransmitting fewer clients than this is cheap, and causes no backoff."""
 _INTERVALS_MAX = 8
 _ROUND_TRIPS = 3
 
 
 class ResendTimer:
-    """How long an acknowledgement is waited for: `wait_ns`.
+    """An adaptive retransmission timeout, `wait_ns`.
 
     Args:
-        interval_ns: at least.
+        interval_ns: the minimum timeout.
     """
 
     def __init__(self, interval_ns: int) -> None:
         self.interval_ns = self.wait_ns = interval_ns
 
     def answered(self, *, after_ns: int) -> None:
-        """Something was acknowledged that was sent once only (Karn's rule)."""
+        """Adapt to the response time of a message that was sent only once (Karn's algorithm)."""
         self._set(_ROUND_TRIPS * after_ns)
 
     def ran_out(self, *, clients: int) -> None:
-        """While so many were under way."""
+        """Back off after a timeout, if many clients were in flight."""
         if clients >= _MANY:
             self._set(2 * self.wait_ns)
 
@@ -41,17 +41,17 @@ class ResendTimer:
 
 
 class InFlight:
-    """Clients of whom something was sent, in the order of sending."""
+    """Clients with an unacknowledged message, in the order of sending."""
 
     def __init__(self, *, resend_interval_ns: int) -> None:
         self._timer = ResendTimer(resend_interval_ns)
         self._sent_ns: dict[ClientId, int] = {}
         self._repeated: set[ClientId] = set()
-        """Of these nobody can say which sending an acknowledgement is for."""
+        """Retransmitted clients. Their acknowledgements are ambiguous and are not used for timing."""
         self._answered_ns = 0
-        """When the latest was sent that is known to have arrived."""
+        """Send time of the latest message that is known to have arrived."""
         self._heard_ns = 0
-        """When anything was last acknowledged."""
+        """When the last acknowledgement arrived."""
 
     def __len__(self) -> int:
         return len(self._sent_ns)
@@ -68,12 +68,12 @@ class InFlight:
         self._repeated.discard(client)
 
     def clear(self) -> None:
-        """The gateway is gone: nothing will be acknowledged."""
+        """Forget everything in flight, because the gateway is gone."""
         self._sent_ns.clear()
         self._repeated.clear()
 
     def acknowledged(self, client: ClientId, *, now_ns: int) -> None:
-        """What was sent last of it has arrived."""
+        """Note that the last message sent for a client has arrived."""
         sent_ns = self._sent_ns.pop(client, None)
         if sent_ns is None:
             return
@@ -85,7 +85,7 @@ class InFlight:
             self._timer.answered(after_ns=now_ns - sent_ns)
 
     def lost(self, *, now_ns: int) -> list[ClientId]:
-        """Those that have to be sent again now, or be forgotten."""
+        """Return the clients that have timed out. The caller must resend or forget each of them."""
         lost: list[ClientId] = []
         for client, sent_ns in self._sent_ns.items():
             if now_ns < self._lost_ns(sent_ns):
@@ -100,15 +100,15 @@ class InFlight:
         return list(self._sent_ns)
 
     def next_deadline_ns(self) -> int | None:
-        """When the first one counts as lost."""
+        """Return when the oldest message times out."""
         return self._lost_ns(next(iter(self._sent_ns.values()))) if self._sent_ns else None
 
     def _lost_ns(self, sent_ns: int) -> int:
         if self._is_passed_over(sent_ns):
             return sent_ns + self._timer.interval_ns
-        # A gateway that has yet to come to it, and is acknowledging what came before, is only slow.
+        # A gateway that is still acknowledging earlier messages is only slow.
         return max(sent_ns, self._heard_ns) + self._timer.wait_ns
 
     def _is_passed_over(self, sent_ns: int) -> bool:
-        """True if what followed in the stream has arrived."""
+        """Return True if a message sent after `sent_ns` has already been acknowledged."""
         return sent_ns < self._answered_ns

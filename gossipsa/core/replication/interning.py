@@ -1,4 +1,4 @@
-"""One object for equal values: a hundred thousand records name the same few gateways, epochs and lanes."""
+"""Interning saves memory: 100,000 records refer to the same few gateways, epochs and lanes."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ V = TypeVar("V", bound=Hashable)
 
 
 class Interned(Generic[V]):
-    """Remembers values, which must never change.
+    """A bounded table of immutable values.
 
     Args:
-        values_max: all are forgotten when there is one more; those in use stay as they are.
+        values_max: the table is cleared when it would exceed this size. Objects in use are unaffected.
     """
 
     def __init__(self, values_max: int) -> None:
@@ -20,7 +20,7 @@ class Interned(Generic[V]):
         self._values_max = values_max
 
     def one(self, value: V) -> V:
-        """The value equal to this one that came first."""
+        """Return the shared object that is equal to `value`."""
         known = self._values.get(value)
         if known is None:
             if len(self._values) >= self._values_max:

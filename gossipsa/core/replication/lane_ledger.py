@@ -1,4 +1,4 @@
-"""All lanes that this boot holds, by key."""
+"""The lanes (reserved ranges of ESP sequence numbers) that this instance holds, by key."""
 
 from __future__ import annotations
 
@@ -9,20 +9,21 @@ from gossipsa.identifiers import ClientId, GatewayInstance
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of
 
 KeyId = tuple[ClientId, int, GatewayInstance]
-"""Client, outbound SPI and creator: SPIs are chosen by clients and may repeat."""
+"""Client, outbound SPI and creator. The SPI alone is not unique, because clients choose it."""
 
 _RETIRED_KEYS_MAX = 100_000
 _SHARED_MAX = 8_192
 
 
 class LaneLedger:
-    """Lane books of the keys of all records here, and of those that were here: what was given up stays so."""
+    """One lane book per key. Books outlive their records, so lanes that were given up are not accepted
+    again."""
 
     def __init__(self) -> None:
         self._books: dict[KeyId, LaneBook] = {}
         self._retired: OrderedDict[KeyId, LaneBook] = OrderedDict()
-        """Of records that were here."""
-        # Most keys have one of a few creators, and lanes like all the others.
+        """Books of keys whose records have left this gateway."""
+        # Most keys share one of a few creators and have identical books.
         self._creators: Interned[GatewayInstance] = Interned(_SHARED_MAX)
         self._alike: Interned[LaneBook] = Interned(_SHARED_MAX)
 
@@ -30,7 +31,7 @@ class LaneLedger:
         return self._books.get(key) or self._retired.get(key) or LaneBook()
 
     def create(self, key: KeyId) -> None:
-        """A key that our IKE daemon negotiated: all lanes are ours (R1). Nothing happens for a known key."""
+        """Take all lanes of a key that our IKE daemon negotiated (rule R1). A known key is left unchanged."""
         if key not in self._books and key not in self._retired:
             self._keep(key, LaneBook.of_creator())
 
@@ -38,20 +39,20 @@ class LaneLedger:
         self._keep(key, self.book(key).accept(lanes))
 
     def give(self, key: KeyId, *, in_use: NumberRange | None) -> int:
-        """Gives lanes of a key away; 0 if too few are left. Lanes of `in_use` stay."""
+        """Give away lanes of a key, except those covering `in_use`. Return 0 if too few are left."""
         book, lanes = self.book(key).give(keep=lanes_of(in_use) if in_use else 0)
         if lanes:
             self._keep(key, book)
         return lanes
 
     def burn(self, key: KeyId) -> None:
-        """The record left this gateway, or a higher epoch took it."""
+        """Give up a key's lanes for good: its record has left this gateway or was superseded."""
         book = self._books.pop(key, None) or self._retired.get(key)
         if book is not None:
             self._retire(key, book.burn())
 
     def keep_unused(self, key: KeyId) -> None:
-        """A higher epoch took the record, and we used none of our lanes: we can take the client back."""
+        """Retire a key but keep its unused lanes, so that we can take the client back from its new owner."""
         book = self._books.pop(key, None)
         if book is not None:
             self._retire(key, book)

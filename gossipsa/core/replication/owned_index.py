@@ -1,4 +1,4 @@
-"""Owned clients by what the kernel and other records know them by."""
+"""Lookup of owned clients by the identifiers that the kernel and other records use."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 
 class OwnedIndex:
-    """Finds owned clients by IKE_SA, inbound SPI, virtual address, peer, and the address that they speak to.
+    """Finds owned clients by IKE_SA, inbound SPI, virtual IP, peer and local address.
 
-    `Replicator` keeps it.
+    `Replicator` keeps the index up to date.
     """
 
     def __init__(self) -> None:
         self._by_ike_sa: ClientIndex[bytes] = ClientIndex()
-        """By the responder's SPI of each IKE_SA: that is enough to find one."""
+        """By the responder SPI of each IKE_SA, which is enough to identify it."""
         self._by_inbound_spi: ClientIndex[int] = ClientIndex()
         self._by_address: ClientIndex[bytes] = ClientIndex()
-        """By virtual address, packed."""
+        """By packed virtual IP."""
         self._peers: ClientIndex[bytes] = ClientIndex()
         self._peer_keys: dict[ClientId, PeerKeys] = {}
         self._at: dict[bytes, dict[ClientId, None]] = {}
-        """By our own address, packed: few have very many."""
-        self._came: dict[ClientId, None] = {}
+        """By packed local address. Values are dicts because a few addresses have very many clients."""
+        self._changed_peers: dict[ClientId, None] = {}
 
     def replace(self, client: ClientId, before: ClientState | None, after: ClientState | None) -> None:
-        """A client has another state; None stands for one that is not owned."""
+        """Reindex a client after a change of state. None means that the client is not owned."""
         self._by_ike_sa.replace(client, _responder_spis(before), _responder_spis(after))
         self._by_inbound_spi.replace(client, _inbound_spis(before), _inbound_spis(after))
         self._by_address.replace(client, packed_addresses(before), packed_addresses(after))
@@ -38,10 +38,10 @@ class OwnedIndex:
         self._peers.replace(client, peers, more)
         if after is None:
             self._peer_keys.pop(client, None)
-            self._came.pop(client, None)
+            self._changed_peers.pop(client, None)
         elif peers != more:
             self._peer_keys[client] = more
-            self._came[client] = None
+            self._changed_peers[client] = None
 
     def _move(self, client: ClientId, before: bytes | None, after: bytes | None) -> None:
         if before == after:
@@ -54,44 +54,47 @@ class OwnedIndex:
             self._at.setdefault(after, {})[client] = None
 
     def at(self, address: IpAddress) -> Collection[ClientId]:
-        """The clients that speak to an address of ours. Not a copy."""
+        """Return the clients connected to a local address. The result is a live view, not a copy."""
         return self._at.get(address.packed, ())
 
     def peer_keys_of(self, client: ClientId) -> PeerKeys:
-        """`peer_keys` of an owned client, without computing them; none of any other."""
+        """Return the cached `peer_keys` of a client, or an empty tuple if it is not owned."""
         return self._peer_keys.get(client, ())
 
     def with_ike_sa(self, spis: IkeSpis) -> ClientId | None:
-        """The client that has an IKE_SA, or has CHILD_SAs that were made under it."""
+        """Return the client that has this IKE_SA, or CHILD_SAs that were created under it."""
         return self._by_ike_sa.latest(spis.responder)
 
     def with_inbound_spi(self, spi: int) -> ClientId | None:
-        """The one that came last, in the rare case that there are two."""
+        """Return the client with this inbound SPI. In the rare case of two, return the newer one."""
         return self._by_inbound_spi.latest(spi)
 
     def all_with_inbound_spi(self, spi: int) -> tuple[ClientId, ...]:
-        """An inbound SPI is unique at an address: one that came here brings SPIs chosen elsewhere along."""
+        """Return all clients with this inbound SPI. SPIs chosen by other gateways can collide with ours."""
         return self._by_inbound_spi.of(spi)
 
     def with_any_address(self, addresses: Iterable[IpAddress]) -> tuple[ClientId, ...]:
-        """The clients that have one of these virtual addresses, each once."""
+        """Return the clients with any of these virtual IPs, without duplicates."""
         return self._by_address.with_any(address.packed for address in addresses)
 
     def of_peer(self, state: ClientState) -> tuple[ClientId, ...]:
-        """The clients that are the same peer as one with this state, which is among them if it is owned."""
+        """Return the owned clients of the same peer as `state`, including that client itself if it is
+        owned."""
         found = self._peers.with_any(peer_keys(state))
-        # One that was found with the IKE daemon, which has yet to tell of its CHILD_SAs.
+        # Also match by IKE_SA: a client found in the IKE daemon may have no known CHILD_SAs yet.
         same = self.with_ike_sa(state.ike_sa.spis)
         return found if same is None or same in found else (*found, same)
 
     def with_any_key(self, keys: PeerKeys) -> tuple[ClientId, ...]:
-        """The same by digests of the peer."""
+        """Return the owned clients with any of these peer keys."""
         return self._peers.with_any(keys)
 
     def take_came(self) -> tuple[ClientId, ...]:
-        """The clients that became ours since the last call, or have other networks behind them: whatever else
-        is here of the same peer has to be looked at."""
-        came, self._came = tuple(self._came), {}
+        """Return the clients that became ours, or whose remote networks changed, since the last call.
+
+        The caller must check them against other connections of the same peer.
+        """
+        came, self._changed_peers = tuple(self._changed_peers), {}
         return came
 
 

@@ -1,7 +1,6 @@
-"""A record as a replica keeps it: encoded, in a fifth of the memory that the decoded one takes.
+"""A record as a replica stores it: encoded, in a fifth of the memory of the decoded form.
 
-What is asked of records without looking into them, or changes more often than they do, stands beside the
-bytes.
+Fields that are needed for lookups, or that change often, are kept decoded next to the bytes.
 """
 
 from __future__ import annotations
@@ -22,21 +21,23 @@ _SHARED_MAX = 8_192
 
 
 class _StateOutline(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The parts of a `ClientState`, as they are encoded."""
+    """A `ClientState` with its fields left encoded."""
 
     ike_sas: msgspec.Raw
     children: msgspec.Raw
 
 
 class Outline(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The first fields of a packed `ClientRecord`: decodes in a tenth of the time that all of it takes."""
+    """The leading fields of a packed `ClientRecord`. Decoding them takes a tenth of the time of a full
+    decode.
+    """
 
     client: msgspec.Raw
     owner: msgspec.Raw
     epoch: msgspec.Raw
     sequence: msgspec.Raw
     state: _StateOutline
-    """But for message IDs."""
+    """With message IDs set to zero."""
     keys: tuple[KeyNumbers, ...]
 
 
@@ -46,36 +47,37 @@ _DECODE_COUNTERS = Decoder[tuple[SaCounters, ...]](tuple[SaCounters, ...]).decod
 
 
 class PackedRecord(msgspec.Struct, gc=False):
-    """One record. Mutable, and the store's own: it cannot be part of a cycle."""
+    """A stored record. Only the store may modify it. GC tracking is off, so it must not form a cycle."""
 
     owner: GatewayName
     epoch: Epoch
     sequence: int
     replicas: tuple[GatewayInstance, ...]
     address: IpAddress
-    """To which the client speaks."""
+    """The gateway address to which the client is connected."""
     share: int
-    """0 to 255, and the same for all connections of a peer: replicas that divide clients go by it."""
+    """Hash of the peer's identities, 0 to 255. Replicas use it to divide clients without splitting a peer."""
     parts: int
-    """`ClientRecord.parts`."""
+    """The record's size, as `ClientRecord.parts`."""
     responder_spi: bytes
-    """Of the client's current IKE_SA. By this and the next two the record is found."""
+    """Of the client's current IKE_SA. The store indexes this field and the next two."""
     virtual_addresses: tuple[bytes, ...]
     peer_keys: PeerKeys
     data: Secret
-    """The record, but for what stands beside it and can change by itself."""
+    """The encoded record, without replicas, counters and message IDs."""
     message_id_initiator: int
-    """Of the client's current IKE_SA."""
+    """This and the next message ID belong to the client's current IKE_SA."""
     message_id_responder: int
     counters: bytes = b""
-    """Encoded, if there are any."""
+    """Encoded sequence numbers, or empty."""
     activity: int = 0
-    """Higher for a client whose owner told later of something that it had sent."""
+    """Orders clients by their last reported activity. Higher is more recent."""
     demands: int = 0
-    """Of the client to whoever takes it over, as they were when it was last found out whether we could; 0 for
-    never. See `movability.fitness`."""
+    """Identifies the client's requirements at the last eligibility check, or 0 if there was none. See
+    `gossipsa.core.failover.eligibility`.
+    """
     obstacle: str = ""
-    """Why we could not; an empty text if we could, as far as we know."""
+    """Why this gateway could not take the client over. Empty if no reason is known."""
 
     @property
     def version(self) -> Version:
@@ -83,11 +85,11 @@ class PackedRecord(msgspec.Struct, gc=False):
 
     @property
     def received(self) -> int:
-        """Sum of the highest numbers received on the client's SAs."""
+        """Sum of the highest sequence numbers received on the client's SAs."""
         return received_by(self.read_counters())
 
     def is_found_as(self, other: PackedRecord) -> bool:
-        """True if one can take the place of the other in all indexes."""
+        """Return True if both records have the same keys in all of the store's indexes."""
         return (
             self.owner == other.owner
             and self.responder_spi == other.responder_spi
@@ -96,7 +98,7 @@ class PackedRecord(msgspec.Struct, gc=False):
         )
 
     def unpack(self) -> ClientRecord:
-        """The record as it stands."""
+        """Decode the record, and merge in the fields that are stored separately."""
         record = _DECODE(self.data)
         return msgspec.structs.replace(
             record,
@@ -111,7 +113,7 @@ class PackedRecord(msgspec.Struct, gc=False):
         )
 
     def parts_by_themselves(self) -> tuple[object, ...]:
-        """All that the record is made of: what changes is another object, or another number."""
+        """Return the fields that can change, for detecting a stale decoded copy."""
         return (
             self.data,
             self.sequence,
@@ -122,11 +124,12 @@ class PackedRecord(msgspec.Struct, gc=False):
         )
 
     def outline(self) -> Outline:
-        """What it says of keys, and by what it differs from another one."""
+        """Decode only the record's key numbers and its raw state, which is enough to compare versions."""
         return _OUTLINE(self.data)
 
     def count(self, counters: tuple[SaCounters, ...]) -> bool:
-        """Takes newer counters, as `ClientRecord.with_counters`. True if more was received than before."""
+        """Merge newer counters like `ClientRecord.with_counters`. Return True if more traffic was
+        received."""
         before = self.read_counters()
         if follows(before, counters):
             self.counters = encode(counters)
@@ -135,7 +138,7 @@ class PackedRecord(msgspec.Struct, gc=False):
         if all(entry.outbound_spi in known for entry in counters):
             merged = newer_counters(known, counters)
         else:
-            # Only the record tells whether it has such an SA.
+            # An unknown SPI: only the full record shows whether the SA exists.
             merged = self.unpack().with_counters(counters).counters
         self.counters = encode(merged) if merged else b""
         return received_by(before) < received_by(merged)
@@ -145,10 +148,10 @@ class PackedRecord(msgspec.Struct, gc=False):
 
 
 class LatelyRead:
-    """Records as they were read last: while its client moves, one is read several times.
+    """A cache of decoded records. A record is read several times while its client moves.
 
     Args:
-        records_max: of more, the one that was read first is forgotten.
+        records_max: cache size. The oldest entry is evicted first.
     """
 
     def __init__(self, records_max: int) -> None:
@@ -156,7 +159,7 @@ class LatelyRead:
         self._records: OrderedDict[ClientId, tuple[tuple[object, ...], ClientRecord]] = OrderedDict()
 
     def unpack(self, client: ClientId, kept: PackedRecord) -> ClientRecord:
-        """The record as it stands: what has changed since is seen, and nobody has to tell of it."""
+        """Return the decoded record. Stale entries are detected here, so writers need not invalidate them."""
         known = self._records.get(client)
         if known is not None and known[0][0] is kept.data and known[0] == kept.parts_by_themselves():
             return known[1]
@@ -165,14 +168,13 @@ class LatelyRead:
         return record
 
     def note(self, client: ClientId, kept: PackedRecord, record: ClientRecord) -> None:
-        """A record that was just packed need not be read soon."""
+        """Cache a record whose decoded form is at hand."""
         self._records.pop(client, None)
         self._records[client] = (kept.parts_by_themselves(), record)
         if len(self._records) > self._records_max:
             self._records.popitem(last=False)
 
     def forget(self, client: ClientId) -> None:
-        """Its record is here no more."""
         self._records.pop(client, None)
 
     def forget_oldest(self, count: int) -> None:
@@ -181,7 +183,7 @@ class LatelyRead:
 
 
 class Packer:
-    """Packs records; equal owners, epochs and sets of replicas become one."""
+    """Packs records, interning their owners, epochs, replica sets and addresses."""
 
     def __init__(self) -> None:
         self._epochs: Interned[tuple[GatewayName, Epoch]] = Interned(_SHARED_MAX)
@@ -189,7 +191,7 @@ class Packer:
         self._addresses: Interned[IpAddress] = Interned(_SHARED_MAX)
 
     def replicas(self, replicas: tuple[GatewayInstance, ...]) -> tuple[GatewayInstance, ...]:
-        """The same, as records share it."""
+        """Return the interned form of a replica set."""
         return self._replicas.one(replicas)
 
     def pack(self, record: ClientRecord) -> PackedRecord:
@@ -219,7 +221,7 @@ def _share_of(ike_sa: IkeSa) -> int:
 
 
 def pack_data(record: ClientRecord) -> Secret:
-    """`PackedRecord.data` of a record."""
+    """Encode a record for `PackedRecord.data`."""
     bare = msgspec.structs.replace(
         record,
         state=record.state.with_message_ids(initiator=0, responder=0),

@@ -1,8 +1,8 @@
-"""Clients by the peer that they are: the same identities, and the same networks behind them.
+"""Recognises connections of the same peer by their identities and remote networks.
 
-A peer that connects anew is another client to everybody, and it may have several connections at one time.
-They share who the peer is, and what is sent to it. Its CHILD_SAs name that from the first moment on; charon
-tells of virtual addresses later, and some peers have none.
+A peer that reconnects becomes a new client, and a peer may have several connections at once. These clients
+share their identities and the networks routed to them. The networks are taken from the CHILD_SAs' traffic
+selectors as well as from virtual IPs, because charon reports virtual IPs later and some peers have none.
 """
 
 from __future__ import annotations
@@ -13,20 +13,21 @@ from operator import is_
 from gossipsa.ipsec.security_association import ClientState, Identity
 
 PeerKeys = tuple[bytes, ...]
-"""One for each network behind a client. Two clients that share one are one peer."""
+"""One digest per network behind a client. Two clients that share a digest are the same peer."""
 
 _KEY_BYTES = 8
 _LATEST_MAX = 1_024
 _LATEST: dict[int, tuple[tuple[object, ...], PeerKeys]] = {}
-"""Of the states that were asked for last: of a client that moves, several parts of the core ask. Found by the
-identity of what they follow from, which stays alive here."""
+"""Cache of `peer_keys`, which several parts of the core call while a client moves. It is keyed by object
+identity, so each entry keeps its inputs alive.
+"""
 
 
 def peer_keys(state: ClientState | None) -> PeerKeys:
-    """Digests of a client's identities with each network behind it; none for None, or for a nameless one."""
+    """Hash a client's identities with each of its networks. Empty if there is no state or remote identity."""
     if state is None or (ike_sa := state.ike_sa).remote_identity is None:
         return ()
-    # A state with other message IDs or endpoints is another one, made of the same parts.
+    # A change of message IDs or endpoints creates a new state that shares these objects with the old one.
     parts = (
         state.children,
         ike_sa.virtual_addresses,
@@ -44,7 +45,7 @@ def peer_keys(state: ClientState | None) -> PeerKeys:
 
 
 def hash_of_identities(*identities: Identity | None) -> hashlib.blake2b:
-    """Tells peers apart by who they say they are, and tells nobody else who that is."""
+    """Return a hash that distinguishes peers without containing their identities."""
     digest = hashlib.blake2b(digest_size=_KEY_BYTES, person=b"gossipsa peer")
     for identity in identities:
         data = b"" if identity is None else identity.type.to_bytes(1, "big") + identity.data
@@ -68,17 +69,17 @@ def _digests(state: ClientState) -> PeerKeys:
 
 
 def may_be_one(one: ClientState, other: ClientState) -> bool:
-    """True if one of two connections of a peer may have taken the place of the other.
+    """Return True if one of a peer's two connections may have replaced the other.
 
-    A peer that connects anew asks for the networks that it had, one CHILD_SA after the other. If each of the
-    two has some that the other one lacks, both are meant to live.
+    A reconnecting peer requests its previous networks, one CHILD_SA at a time. If each connection has a
+    network that the other lacks, the two are meant to coexist.
     """
     keys, others = set(peer_keys(one)), set(peer_keys(other))
     return keys <= others or others <= keys
 
 
 def packed_addresses(state: ClientState | None) -> tuple[bytes, ...]:
-    """The virtual addresses of a client, each once, as they travel; none for None."""
+    """Return a client's distinct virtual IPs in network byte order. Empty if there is no state."""
     if state is None:
         return ()
     addresses = state.ike_sa.virtual_addresses

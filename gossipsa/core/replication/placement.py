@@ -1,9 +1,9 @@
-"""Which gateways keep the records of an owner, shard by shard, and in which order they take over.
+"""Chooses the replicas of each of an owner's shards, and the order in which they take over.
 
-Candidates are the nearest few gateways outside the owner's zone. Each shard goes to the k of them that win it
-by weighted rendezvous hashing, one in each zone as long as there are zones; the weight is capacity, damped by
-distance. So the load of a dead gateway spreads over its neighbours, and of the k the nearest takes over. A
-gateway that comes moves the shards that it wins, and those of the candidate that it pushes out, if any.
+The candidates are the nearest few gateways outside the owner's zone. Each shard goes to k of them by weighted
+rendezvous hashing, in different zones where possible. The weight is capacity, damped by distance. A dead
+gateway's load thus spreads over its neighbours, and the nearest of the k takes over. When a gateway joins,
+only the shards that it wins move, plus those of any candidate that it displaces.
 """
 
 from __future__ import annotations
@@ -22,30 +22,30 @@ from gossipsa.core.replication.rendezvous import Draws
 from gossipsa.identifiers import GatewayInstance, GatewayName
 
 _RECORDS_SLACK = 64
-"""So few records more than a fair share overload nobody."""
+"""Records above a gateway's fair share that never count as overload."""
 _EXPONENT_MAX = 500.0
 """Keeps the weights of very far gateways above 0."""
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
-    """A live gateway that may keep records."""
+    """A live gateway that may become a replica."""
 
     holder: GatewayInstance
     round_trip_ns: int
     site: str
     zone: str
     capacity: int
-    """0 keeps nothing."""
+    """Relative weight. A gateway with capacity 0 gets no copies."""
     records: int = 0
-    """How many it says it holds, of its own clients and of others'."""
+    """The number of records that the gateway reports, counting its own clients and copies."""
     draining: bool = False
-    """True for one that is being emptied: it keeps nothing, unless there is nobody else."""
+    """A draining gateway gets copies only if all other candidates are draining too."""
     suspected: bool = False
-    """True for one that may be dead: it takes nothing new, and keeps what it has."""
+    """A suspected gateway keeps its shards but gets no new ones."""
 
 
-class _Suitor(msgspec.Struct, frozen=True, kw_only=True):
-    """A candidate as placement weighs it. Two equal sets of suitors lead to the same choice."""
+class _RatedCandidate(msgspec.Struct, frozen=True, kw_only=True):
+    """A candidate reduced to the inputs of placement. Equal inputs give the same placement."""
 
     holder: GatewayInstance
     site: str
@@ -53,9 +53,9 @@ class _Suitor(msgspec.Struct, frozen=True, kw_only=True):
     distance_ns: int
     capacity: int
     suspected: bool
-    """True: only what it has already."""
+    """If True, the gateway only keeps its current shards."""
     overloaded: bool
-    """True: only what it has already, or what nobody else can take."""
+    """If True, the gateway gets a new shard only when no other candidate is suitable."""
 
     @property
     def name(self) -> GatewayName:
@@ -63,7 +63,7 @@ class _Suitor(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Placement:
-    """Chooses for all shards of one owner, and remembers the choice."""
+    """Computes and caches the placement of all shards of one owner."""
 
     def __init__(self, *, owner: GatewayName, site: str, zone: str, settings: ReplicationSettings) -> None:
         self._site = site
@@ -71,21 +71,21 @@ class Placement:
         self._settings = settings
         self._draws = Draws(owner)
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
-        self._suitors: tuple[_Suitor, ...] = ()
+        self._rated: tuple[_RatedCandidate, ...] = ()
         self._shards: ShardMap = NOWHERE
         self._reserves: ShardMap = NOWHERE
 
     @property
     def reserves(self) -> ShardMap:
-        """For each shard the other gateways that may keep records, the best first: for clients that one of
-        those chosen cannot take."""
+        """For each shard, the unchosen candidates, best first. They stand in if a replica refuses a
+        client."""
         return self._reserves
 
     def choose(self, candidates: Collection[Candidate]) -> ShardMap:
-        """For each shard at most k holders, the nearest first; fewer if there are fewer candidates."""
+        """Return up to k replicas for each shard, nearest first."""
         suitors = self._weigh(candidates)
-        if suitors != self._suitors:
-            self._suitors = suitors
+        if suitors != self._rated:
+            self._rated = suitors
             self._draws.keep(
                 {suitor.name for suitor in suitors},
                 firsts={candidate.holder.gateway for candidate in candidates},
@@ -95,10 +95,10 @@ class Placement:
             self._reserves = tuple(others for _, others in chosen)
         return self._shards
 
-    def _weigh(self, candidates: Collection[Candidate]) -> tuple[_Suitor, ...]:
-        """The nearest suitable candidates, the nearest first."""
+    def _weigh(self, candidates: Collection[Candidate]) -> tuple[_RatedCandidate, ...]:
+        """Return the nearest suitable candidates, nearest first."""
         able = [candidate for candidate in candidates if candidate.capacity > 0]
-        # Where all the others are being emptied, a copy at one of them is better than none.
+        # If all candidates are draining, a copy on one of them is better than none.
         fit = [candidate for candidate in able if not candidate.draining] or able
         full = _overloaded(fit, load_percent_max=self._settings.load_percent_max)
         distances_ns = {
@@ -108,7 +108,7 @@ class Placement:
             for candidate in fit
         }
         self._distances.keep(distances_ns)
-        # Gateways at equal distances would be chosen by their names all over the mesh: each owner draws.
+        # Break ties by a per-owner hash. Ordering by name would make all owners choose the same gateways.
         fit.sort(
             key=lambda candidate: (
                 distances_ns[candidate.holder.gateway],
@@ -116,7 +116,7 @@ class Placement:
             )
         )
         return tuple(
-            _Suitor(
+            _RatedCandidate(
                 holder=candidate.holder,
                 site=candidate.site,
                 zone=candidate.zone,
@@ -129,9 +129,9 @@ class Placement:
         )
 
     def _nearest(self, candidates: list[Candidate]) -> list[Candidate]:
-        """As many as the settings say of other zones than ours; of our zone only if those are too few.
+        """Select the configured number of candidates from other zones, using our zone only if too few exist.
 
-        More than that, if the nearest lie in fewer zones than there are copies.
+        More are added if the selection spans fewer zones than there are replicas.
         """
         wanted, copies = self._settings.candidates, self._settings.replicas
         found: list[Candidate] = []
@@ -158,13 +158,13 @@ class Placement:
         return not self._is_in_other_zone(candidate) and not self._is_at_other_site_here(candidate)
 
     def _choose_for_all(
-        self, suitors: tuple[_Suitor, ...]
+        self, suitors: tuple[_RatedCandidate, ...]
     ) -> Iterator[tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]]]:
-        """For each shard the replicas, the nearest first, and the others, the best first."""
+        """Yield each shard's replicas, nearest first, and its reserves, best first."""
         scores_by_suitor = [
             self._draws.scores(suitor.name, weight=self._weight(suitor)) for suitor in suitors
         ]
-        # Of the scores only their order decides: there are many shards, and few orders.
+        # Only the ranking of the scores matters. Many shards share a ranking, so cache the result.
         known: dict[
             tuple[tuple[int, ...], tuple[GatewayInstance, ...]],
             tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]],
@@ -182,16 +182,16 @@ class Placement:
             yield found
 
     def _choose_for(
-        self, suitors: list[_Suitor], current: tuple[GatewayInstance, ...]
+        self, suitors: list[_RatedCandidate], current: tuple[GatewayInstance, ...]
     ) -> tuple[tuple[GatewayInstance, ...], tuple[GatewayInstance, ...]]:
-        """Out of the suitors for a shard, the one with the highest score first."""
+        """Choose one shard's replicas and reserves from candidates sorted by descending score."""
         left = [suitor for suitor in suitors if not suitor.suspected or suitor.holder in current]
         zones, sites = [self._zone], [self._site]
-        chosen: list[_Suitor] = []
+        chosen: list[_RatedCandidate] = []
         while left and len(chosen) < self._settings.replicas:
             merits = [
                 (
-                    # Two copies in one zone die together: a load above its share harms less.
+                    # Zone diversity outranks load, because two copies in one zone can fail together.
                     not each.zone or each.zone not in zones,
                     not each.overloaded or each.holder in current,
                     not each.site or each.site not in sites,
@@ -206,13 +206,13 @@ class Placement:
         left.sort(key=attrgetter("overloaded"))
         return tuple([each.holder for each in chosen]), tuple([each.holder for each in left])
 
-    def _weight(self, suitor: _Suitor) -> float:
+    def _weight(self, suitor: _RatedCandidate) -> float:
         damping = min(suitor.distance_ns / self._settings.distance_scale_ns, _EXPONENT_MAX)
         return suitor.capacity * exp(-damping)
 
 
 def _overloaded(candidates: list[Candidate], *, load_percent_max: int) -> frozenset[GatewayInstance]:
-    """Those that hold more than `load_percent_max` of their fair share of all records."""
+    """Return the candidates that hold more than `load_percent_max` of their fair share of all records."""
     records = sum(candidate.records for candidate in candidates)
     capacity = sum(candidate.capacity for candidate in candidates)
     return frozenset(

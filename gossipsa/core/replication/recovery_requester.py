@@ -1,7 +1,7 @@
-"""After a start: ask the others for the records of our own clients, which the IKE daemon may still serve.
+"""Fetches this gateway's own records from its replicas after gossipsa starts.
 
-A gateway daemon that died alone finds everything again: records at its replicas, SAs in the kernel, IKE_SAs
-in the IKE daemon.
+If only gossipsa died, all state still exists: records on the replicas, SAs in the kernel, and IKE_SAs in the
+IKE daemon, which may still be serving the clients.
 """
 
 from __future__ import annotations
@@ -18,35 +18,37 @@ _WAIT_MAX_NS = 5_000_000_000
 _LONGEST_NS = 60_000_000_000
 _ASK_INTERVAL_NS = 400_000_000
 ASKED_MAX = 16
-"""In a larger mesh nobody is asked: who has records returns them when it sees us start. To ask all takes a
-stream to each, and where many start at once, one between any two."""
+"""In a larger mesh no requests are sent, and replicas return records when they see the restart. Asking needs
+a TCP connection to each member, and between every pair of members if many start at once.
+"""
 RETURNED_UNASKED_MIN = ASKED_MAX // 2
-"""From so many live members on records are returned unasked: two do not see the same mesh at any moment."""
+"""Mesh size from which replicas return records unasked. It is below ASKED_MAX because members' views of the
+mesh differ.
+"""
 RETURNED_MAX = 200_000
-"""Clients of ours that others may return records of: as many as an IKE daemon's adapter follows."""
+"""Limit on recovered clients. It equals the number of clients that the IKE daemon's adapter tracks."""
 
 
-class _Question(msgspec.Struct):
-    """What one gateway is asked."""
+class _Request(msgspec.Struct):
+    """The outstanding request to one gateway."""
 
     shard: int = 0
-    """From where on."""
+    """The first shard requested."""
     due_ns: int = 0
-    """When to ask, the first time or again."""
+    """When to send or repeat the request."""
     wait_ns: int = _ASK_INTERVAL_NS
-    """Doubled each time: who has more to do than it can is not helped by being asked more."""
+    """Retry interval. It doubles each time, to spare an overloaded gateway."""
 
 
 class RecoveryRequester:
-    """Asks, and collects the answers: of whoever joins for 1.5 s, of those that live for 5 s at most.
+    """Requests and collects the records. It waits 1.5 s for gateways to appear, and up to 5 s for answers.
 
-    An answer is a part of what there is, and the next question asks for the next one: nobody is flooded. It
-    goes on while parts come, for a minute at most.
+    Responses are paginated for flow control. Each new page extends the deadline, up to a minute in total.
 
-    It ends early when everybody has answered of whom the mesh knows, once we have joined it. In a mesh of
-    more than ASKED_MAX nobody is asked but for what follows a part that came unasked, and it ends after 1.5 s
-    at the earliest. To begin without the records of living gateways costs much: clients that nobody names are
-    asked of the IKE daemon, which then rekeys every CHILD_SA.
+    Recovery ends early once we have joined the mesh and all known members have answered. In a mesh larger
+    than ASKED_MAX, only the pages after an unsolicited first page are requested, and recovery lasts at least
+    1.5 s. Ending too early is expensive: clients without a record must be fetched from the IKE daemon, which
+    then rekeys all their CHILD_SAs.
     """
 
     def __init__(self, *, me: GatewayName, now_ns: int) -> None:
@@ -54,10 +56,10 @@ class RecoveryRequester:
         self._knows_all = False
         self._records: dict[ClientId, ClientRecord] = {}
         self._keepers: dict[ClientId, dict[GatewayName, None]] = {}
-        self._questions: dict[GatewayName, _Question] = {}
-        self._patience_ends_ns = now_ns + _WAIT_NS
+        self._requests: dict[GatewayName, _Request] = {}
+        self._discovery_ends_ns = now_ns + _WAIT_NS
         self._ends_ns = now_ns + _WAIT_MAX_NS
-        self._ends_at_last_ns = now_ns + _LONGEST_NS
+        self._hard_deadline_ns = now_ns + _LONGEST_NS
         self._running = True
         self._asks = True
 
@@ -66,35 +68,35 @@ class RecoveryRequester:
         return self._running
 
     def ask(self, name: GatewayName, *, live: int) -> None:
-        """A gateway lives, as one of so many: it is asked until it answers, if they are not too many."""
+        """Ask a live gateway until it answers, unless the number of `live` members exceeds ASKED_MAX."""
         self._asks = live <= ASKED_MAX
         if self._asks:
-            # Until then it is not known how many there are.
-            self._questions[name] = _Question(due_ns=0 if self._knows_all else self._patience_ends_ns)
+            # The size of the mesh is unknown until we have joined, so delay the request.
+            self._requests[name] = _Request(due_ns=0 if self._knows_all else self._discovery_ends_ns)
             return
-        for other in [other for other, question in self._questions.items() if not question.shard]:
-            del self._questions[other]
+        for other in [other for other, question in self._requests.items() if not question.shard]:
+            del self._requests[other]
 
     def joined(self) -> None:
-        """All gateways that live have been named, or there is nobody to ask."""
+        """Note that all live gateways are now known, or that there are none to ask."""
         if not self._knows_all:
             self._knows_all = True
-            for question in self._questions.values():
+            for question in self._requests.values():
                 question.due_ns = 0
 
     def stood_still(self, late_ns: int) -> None:
-        """We had no turn for so long, and nobody could answer us."""
-        self._patience_ends_ns = min(self._patience_ends_ns + late_ns, self._ends_at_last_ns)
-        self._ends_ns = min(self._ends_ns + late_ns, self._ends_at_last_ns)
+        """Extend the deadlines after this process stalled for `late_ns` and could not receive answers."""
+        self._discovery_ends_ns = min(self._discovery_ends_ns + late_ns, self._hard_deadline_ns)
+        self._ends_ns = min(self._ends_ns + late_ns, self._hard_deadline_ns)
 
     def forget(self, name: GatewayName) -> None:
-        """A gateway failed or left: it is not asked any more."""
-        self._questions.pop(name, None)
+        """Stop asking a gateway that has failed or left."""
+        self._requests.pop(name, None)
 
     def take_questions(self, *, now_ns: int) -> tuple[tuple[GatewayName, RecallRecords], ...]:
-        """What to ask whom now."""
+        """Return the requests that are due, with their destinations."""
         due = []
-        for name, question in self._questions.items():
+        for name, question in self._requests.items():
             if now_ns >= question.due_ns:
                 question.due_ns = now_ns + question.wait_ns
                 question.wait_ns = min(2 * question.wait_ns, _WAIT_MAX_NS)
@@ -102,10 +104,10 @@ class RecoveryRequester:
         return tuple(due)
 
     def hear(self, sender: GatewayName, message: ReturnRecords, *, now_ns: int) -> int:
-        """Keeps the newest version of each record.
+        """Keep the newest version of each returned record.
 
         Returns:
-            How many were no records, or one more than RETURNED_MAX.
+            The number of records rejected as malformed or beyond RETURNED_MAX.
         """
         refused = 0
         for record in message.records:
@@ -120,41 +122,41 @@ class RecoveryRequester:
             if known is None or known.version < record.version:
                 self._records[record.client] = record
         if message.last:
-            self._go_on(sender, message.following, now_ns)
+            self._request_next_page(sender, message.following, now_ns)
         return refused
 
-    def _go_on(self, sender: GatewayName, following: int, now_ns: int) -> None:
-        """A gateway has returned what it has up to a shard, asked or not."""
+    def _request_next_page(self, sender: GatewayName, following: int, now_ns: int) -> None:
+        """Queue a request for a gateway's next page, which starts at shard `following`."""
         if following == SHARD_COUNT:
-            self._questions.pop(sender, None)
+            self._requests.pop(sender, None)
             return
-        question = self._questions.get(sender)
+        question = self._requests.get(sender)
         if following > (question.shard if question is not None else 0):
-            self._questions[sender] = _Question(shard=following)
-            self._ends_ns = min(max(self._ends_ns, now_ns + _WAIT_MAX_NS), self._ends_at_last_ns)
+            self._requests[sender] = _Request(shard=following)
+            self._ends_ns = min(max(self._ends_ns, now_ns + _WAIT_MAX_NS), self._hard_deadline_ns)
 
     def is_due(self, *, now_ns: int) -> bool:
-        """True once, when the answers are complete or time is up."""
+        """Return True if recovery is still running, and is complete or has timed out."""
         if not self._running:
             return False
-        if self._questions:
+        if self._requests:
             return now_ns >= self._ends_ns
-        return (self._knows_all and self._asks) or now_ns >= self._patience_ends_ns
+        return (self._knows_all and self._asks) or now_ns >= self._discovery_ends_ns
 
     def take_keepers(self, client: ClientId) -> tuple[GatewayName, ...]:
-        """Returns, once, who returned a record of the client, in whatever version."""
+        """Return and forget the gateways that returned any version of a client's record."""
         return tuple(self._keepers.pop(client, ()))
 
     def finish(self) -> tuple[ClientRecord, ...]:
-        """Ends the collection and returns what it found; later answers are collected anew."""
+        """End recovery and return the records collected. Late responses start a new collection."""
         self._running = False
         records, self._records = tuple(self._records.values()), {}
         return records
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        if not self._running and not self._questions:
+        if not self._running and not self._requests:
             return None
-        deadlines = [question.due_ns for question in self._questions.values()]
+        deadlines = [question.due_ns for question in self._requests.values()]
         if self._running:
-            deadlines += [due_ns for due_ns in (self._patience_ends_ns, self._ends_ns) if due_ns > now_ns]
+            deadlines += [due_ns for due_ns in (self._discovery_ends_ns, self._ends_ns) if due_ns > now_ns]
         return min(deadlines, default=None)

@@ -1,7 +1,7 @@
-"""Gateways that could not take some of our clients over, and those that are tried in their stead.
+"""Tracks the gateways that cannot take over some of our clients, and picks substitutes.
 
-Each gateway is tried once for a client, until something changes there. A replica that refuses a client keeps
-its copy: it finds out when it could take the client, and has the record for us if we begin anew.
+Each gateway is tried once per client, until something changes on that gateway. A replica that refuses a
+client keeps its copy, so that it notices when it becomes eligible and can return the record if we restart.
 """
 
 from __future__ import annotations
@@ -23,28 +23,28 @@ _TOO_OLD = IneligibleReason.OLDER_RELEASE.because(
 
 
 class Refusals:
-    """What each client was refused for stands in its `OwnedRecord.refusals`, which is written here alone.
+    """Maintains `OwnedRecord.refusals`, which no other class writes.
 
     Args:
-        copies: wanted of each client.
-        level_of: the protocol level of a gateway.
+        copies: the number of replicas wanted per client.
+        level_of: returns a gateway's protocol level.
     """
 
     def __init__(self, *, copies: int, level_of: Callable[[GatewayName], int]) -> None:
         self._copies = copies
         self._level_of = level_of
         self._clients: dict[ClientId, OwnedRecord] = {}
-        """Those that somebody refused."""
+        """Clients with at least one refusal."""
         self._refusers: dict[GatewayInstance, int] = {}
-        """With the protocol levels that they had then."""
-        self._with_new_means: dict[GatewayInstance, None] = {}
-        """What they refused, and have no copy of, may be tried again."""
+        """Gateways that refused a client, with their protocol level at that time."""
+        self._capabilities_changed: dict[GatewayInstance, None] = {}
+        """Gateways whose capabilities changed. Refused clients without a copy there may be tried again."""
         self._live_holders: frozenset[GatewayInstance] = frozenset()
         self._live: frozenset[GatewayName] = frozenset()
         self._reserves: ShardMap = NOWHERE
 
     def note(self, owned: OwnedRecord, holder: GatewayInstance, reason: str) -> bool:
-        """A gateway cannot take a client, or can (an empty reason). True if that is news."""
+        """Record a gateway's refusal, or clear it if `reason` is empty. Return True if anything changed."""
         if owned.refusals.get(holder, "") == reason:
             return False
         refusals = {each: why for each, why in owned.refusals.items() if each != holder}
@@ -59,18 +59,19 @@ class Refusals:
         return True
 
     def forget(self, client: ClientId) -> None:
-        """A client is not ours any more, or has a new record."""
+        """Forget a client that is no longer ours or has a new record."""
         self._clients.pop(client, None)
 
     def demand_anew(self, owned: OwnedRecord) -> None:
-        """A client demands something else. Replicas look at it again by themselves."""
+        """Clear non-replicas' refusals after a client's requirements changed. Replicas recheck on their
+        own."""
         for holder in [holder for holder in owned.refusals if holder not in owned.copies]:
             self.note(owned, holder, "")
 
-    # Whom to try again. Clients are reviewed as they are placed: there may be very many.
+    # Retrying refused clients. There may be very many, so each is reviewed when it is next placed.
 
     def place(self, *, alive: frozenset[GatewayInstance], reserves: ShardMap) -> Iterable[int]:
-        """Gateways came or went, or others are to be tried than before. Returns shards to be placed anew."""
+        """Update the live gateways and the reserves. Return the shards that must be placed again."""
         self._live_holders, self._live = alive, frozenset(holder.gateway for holder in alive)
         before, self._reserves = self._reserves, reserves
         if not self._clients:
@@ -78,7 +79,7 @@ class Refusals:
         renewed = [
             holder
             for holder, level in self._refusers.items()
-            if self._began_anew(holder) or self._level_of(holder.gateway) != level
+            if self._has_restarted(holder) or self._level_of(holder.gateway) != level
         ]
         for holder in renewed:
             del self._refusers[holder]
@@ -87,32 +88,32 @@ class Refusals:
         return {shard for shard in self._shards() if renewed or reserves[shard] != before[shard]}
 
     def hear_of_new_means(self, holder: GatewayInstance) -> Iterable[int]:
-        """A gateway may be able to take what it refused. Returns shards to be placed anew."""
+        """Note that a gateway's capabilities changed. Return the shards that must be placed again."""
         if holder not in self._refusers:
             return ()
-        self._with_new_means[holder] = None
+        self._capabilities_changed[holder] = None
         return self._shards()
 
     def review(self, owned: OwnedRecord) -> None:
-        """Forgets refusals of a client that may not hold any more."""
+        """Clear those refusals of a client that may be out of date."""
         for holder, reason in tuple(owned.refusals.items()):
             if (
-                self._began_anew(holder)
-                or (holder in self._with_new_means and holder not in owned.copies)
+                self._has_restarted(holder)
+                or (holder in self._capabilities_changed and holder not in owned.copies)
                 or (reason == _TOO_OLD and not self._is_too_old(holder, owned.record))
             ):
                 self.note(owned, holder, "")
 
     def all_placed(self) -> None:
-        """Every client that had to be was reviewed."""
-        self._with_new_means.clear()
+        """Note that all affected clients have been reviewed."""
+        self._capabilities_changed.clear()
 
-    # What follows for copies
+    # Effects on placement.
 
     def able_first(
         self, client: ClientId, shard: int, replicas: tuple[GatewayInstance, ...]
     ) -> tuple[GatewayInstance, ...]:
-        """The replicas of a client's shard, and who is tried in place of those that cannot take it."""
+        """Return a client's replicas: eligible ones, then substitutes, then those that refuse it."""
         owned = self._clients.get(client)
         if owned is None:
             return replicas
@@ -124,11 +125,12 @@ class Refusals:
         return (*able, *(holder for holder in replicas if holder in refusals))
 
     def is_of_older_release(self, holder: GatewayInstance) -> bool:
-        """False for a gateway that no record is too new for."""
+        """Return True if a gateway's protocol level is below ours, so that it may not support every
+        record."""
         return self._level_of(holder.gateway) < LEVEL
 
     def refuse_for(self, holder: GatewayInstance, owned: OwnedRecord) -> bool:
-        """True if a gateway's release is too old for a record: it gets no copy, and counts as refusing it."""
+        """Record a refusal and return True if a gateway's release is too old to get a copy of this record."""
         if not self._is_too_old(holder, owned.record):
             return False
         self.note(owned, holder, _TOO_OLD)
@@ -138,14 +140,15 @@ class Refusals:
         level = self._level_of(holder.gateway)
         if not fits(record, level):
             return True
-        # Without verdicts it would move such a client to its own address, and send to it without encryption.
+        # A release without verdicts would move a transport mode client to its own address, and then send to
+        # it unencrypted.
         return level < TellVerdicts.NEW_AT and any(
             child.mode is IpsecMode.TRANSPORT for child in record.state.children
         )
 
-    def _began_anew(self, holder: GatewayInstance) -> bool:
+    def _has_restarted(self, holder: GatewayInstance) -> bool:
         return holder not in self._live_holders and holder.gateway in self._live
 
     def _shards(self) -> set[int]:
-        """Where the copies of refused clients belong."""
+        """Return the shards in which refused clients are placed."""
         return {owned.placed_in for owned in self._clients.values()}

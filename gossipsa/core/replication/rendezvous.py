@@ -1,9 +1,9 @@
-"""Weighted rendezvous hashing: which of several candidates get a shard, in parts of their weights.
+"""Weighted rendezvous hashing, which divides shards among candidates in proportion to their weights.
 
-Each candidate draws a number that owner, shard and its own name decide, and scores -w / ln(u) with it: the
-highest score wins in a share of the shards that is the candidate's share of all weights. A candidate that
-comes, goes or changes its weight changes nobody else's score, so that only shards move which it wins or loses
-(Schindelhauer and Schomaker, "Weighted distributed hash tables", 2005; the form is that of J. Resch, 2015).
+A candidate of weight w scores -w / ln(u), where u is a hash of the owner, the shard and the candidate's name.
+The highest score wins. Scores are independent, so when a candidate joins, leaves or changes weight, only the
+shards that it wins or loses move (Schindelhauer and Schomaker, "Weighted distributed hash tables", 2005; the
+formula is that of J. Resch, 2015).
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.identifiers import GatewayName
 
 _DRAW_BYTES = 6
-"""Few enough for a float to tell the highest draw from 1."""
+"""Small enough that a float can distinguish the highest draw from 1."""
 _DRAWS_A_DIGEST = 8
 _RANGE = 1 << 8 * _DRAW_BYTES
 
 
 class Draws:
-    """What candidates draw for the shards of one owner. Remembers those that were asked for last."""
+    """Computes and caches the candidates' hash values (draws) for the shards of one owner."""
 
     def __init__(self, owner: GatewayName) -> None:
         self._key = hashlib.blake2b(owner.encode(), digest_size=32, person=b"gossipsa owner").digest()
@@ -30,25 +30,27 @@ class Draws:
         self._firsts: dict[GatewayName, float] = {}
 
     def scores(self, candidate: GatewayName, *, weight: float) -> list[float]:
-        """By shard. The higher, the better; `weight` is above 0."""
+        """Return a candidate's score for each shard. Higher is better. `weight` must be positive."""
         return [-weight / logarithm for logarithm in self.logarithms(candidate)]
 
     def logarithms(self, candidate: GatewayName) -> tuple[float, ...]:
-        """Of the numbers that a candidate drew, by shard: what its scores are made of."""
+        """Return ln(u) of a candidate's draw for each shard."""
         drawn = self._logarithms.get(candidate)
         if drawn is None:
             drawn = self._logarithms[candidate] = self._draw(candidate)
         return drawn
 
     def first(self, candidate: GatewayName) -> float:
-        """The score in shard 0 with weight 1: costs a digest once, not all of them."""
+        """Return a candidate's score for shard 0 at weight 1, which costs only one digest."""
         score = self._firsts.get(candidate)
         if score is None:
             score = self._firsts[candidate] = -1.0 / _logarithm(self._digest(candidate, 0)[:_DRAW_BYTES])
         return score
 
     def keep(self, candidates: Collection[GatewayName], *, firsts: Collection[GatewayName]) -> None:
-        """Forgets the scores of all others, and the first ones of all but `firsts`."""
+        """Evict cached draws except those of `candidates`, and cached `first` scores except those of
+        `firsts`.
+        """
         for name in [name for name in self._logarithms if name not in candidates]:
             del self._logarithms[name]
         if len(self._firsts) > len(firsts):
@@ -73,5 +75,5 @@ class Draws:
 
 
 def _logarithm(drawn: bytes) -> float:
-    """Of a number between 0 and 1, both left out."""
+    """Map hash bytes into the open interval (0, 1) and return the logarithm."""
     return log((int.from_bytes(drawn, "big") + 0.5) / _RANGE)

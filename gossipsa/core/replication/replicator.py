@@ -1,9 +1,8 @@
-"""The owner's side of replication: every change to every replica, until acknowledged.
+"""The owner's side of replication: sends each change of a record to its replicas until they acknowledge it.
 
-A record travels whole, unless nothing but its replicas and the client's message IDs has changed. Only its
-latest version is ever under way to a replica. Lanes are granted with the first copy of a key that a replica
-gets, and repeated with every later one, always the same: the receiver accepts them once. Which replicas a
-record has is its shard's to say.
+Only the latest version is sent. It is sent whole, unless only the replica set or the message IDs changed. A
+replica's first copy of a key includes a grant of lanes. Later copies repeat the same grant, which the replica
+accepts only once. A record's shard determines its replicas.
 """
 
 from __future__ import annotations
@@ -57,28 +56,27 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.wire.levels import LEVEL
 
 CREATOR_CEILING = SHARED_FIRST - 1
-"""Highest number of a key's creator (rule R1)."""
+"""The highest ESP sequence number reserved for a key's creator (rule R1)."""
 
 _UNKNOWN_BOOT = BootId(bytes(BOOT_ID_BYTES))
 _BEHIND_MAX = 256
 PLACED_AT_ONCE = 128
-"""Some 3 ms of work."""
+"""Clients placed per run of the core: about 3 ms of work."""
 
 ReplicationMessage = PutRecords | AmendRecords | DropRecords | ReleaseRecords | UpdateCounters
 Outbox = list[tuple[GatewayName, ReplicationMessage]]
 
 
 class Replicator:
-    """All records that this gateway owns. Pure: what must be sent is collected by `flush`.
+    """Holds all records that this gateway owns. It does no IO: `flush` returns the messages to send.
 
     Args:
-        level_of: the protocol level of a gateway. Records that one cannot read have no copy there.
+        level_of: returns a gateway's protocol level. A gateway gets no record that it cannot read.
 
     Attributes:
-        index: finds them, by what others know them by.
-        lack: those with fewer acknowledged copies of their latest version than are wanted. A copy counts only
-            where it can be used.
-        immovable: those that nobody could take over. They lack nothing that could be had.
+        index: lookup of owned clients by SPI, address and peer.
+        lack: clients with too few acknowledged, usable copies of their latest version.
+        immovable: clients that no gateway could take over. They do not count as under-replicated.
     """
 
     def __init__(
@@ -96,16 +94,16 @@ class Replicator:
         self._owned: dict[ClientId, OwnedRecord] = {}
         self.index = OwnedIndex()
         self._shards: ShardMap = NOWHERE
-        self._together: Mapping[IpAddress, tuple[GatewayInstance, ...]] = {}
-        """Who would take a service address over, by address."""
+        self._address_standbys: Mapping[IpAddress, tuple[GatewayInstance, ...]] = {}
+        """The standbys of each service address, in takeover order."""
         self._away: dict[ClientId, None] = {}
         self._away_news: list[tuple[ClientId, bool]] = []
         self._guests: dict[ClientId, GatewayInstance] = {}
         self._in_shard: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
         self._placed_in: tuple[dict[ClientId, None], ...] = tuple({} for _ in range(SHARD_COUNT))
-        """By shard, the clients whose copies lie where those of the shard do: see `OwnedRecord.placed_in`."""
+        """Clients by `OwnedRecord.placed_in`."""
         self._deliveries: dict[GatewayInstance, Delivery] = {}
-        """To all that have copies of ours, or are to get some."""
+        """One send queue for each current or future replica."""
         self.lack = UnderReplicated(wanted=settings.replicas)
         self.immovable = UnprotectedClients()
         self._refusals = Refusals(copies=settings.replicas, level_of=level_of)
@@ -113,23 +111,26 @@ class Replicator:
         self._succeeded: dict[ClientId, None] = {}
         self._short_of_lanes: dict[ClientId, None] = {}
         self._departed: dict[GatewayInstance, dict[ClientId, Copy]] = {}
-        """Copies at replicas that were taken for dead: one that lives has them still, and its lanes."""
+        """Copies on replicas that were declared dead. A replica that is in fact alive still has its copies
+        and lanes.
+        """
         self._lost: dict[GatewayName, tuple[ClientId, ...]] = {}
-        """Whose records an earlier boot of a gateway had when it was taken for dead, or was yet to drop."""
+        """By gateway, the clients whose records its previous instance held or had yet to drop."""
         self._released: dict[ClientId, int] = {}
-        """Since when: nobody is known to have taken them from our replicas, whose copies are all there is."""
+        """Released clients with no known new owner, and the time of release. Only replicas have their
+        state."""
         self._has_released = False
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
         self._live_holders: frozenset[GatewayInstance] = frozenset()
         self._emptied: frozenset[GatewayInstance] = frozenset()
         self._leaving: frozenset[GatewayInstance] = frozenset()
-        """The dead whose copies are being given up: `_to_place` has all shards that may have some."""
+        """Dead replicas whose copies are being written off. `_to_place` includes every affected shard."""
         self._to_place: dict[int, None] = {}
-        """Shards whose clients are yet to be placed anew."""
+        """Shards whose clients still have to be placed again."""
         self._flushed_ns = 0
         self._counter_messages = 0
-        """How many were sent: each has a number of its own."""
+        """The number of the last `UpdateCounters` message sent."""
 
     def __contains__(self, client: object) -> bool:
         return client in self._owned
@@ -139,7 +140,7 @@ class Replicator:
 
     @property
     def keeps_copies(self) -> bool:
-        """False where clients hold their own state, and nobody else does."""
+        """False if replication is off, and clients keep their own state in tickets."""
         return self._settings.replicas > 0
 
     def get(self, client: ClientId) -> OwnedRecord | None:
@@ -152,49 +153,48 @@ class Replicator:
         return tuple(self._owned)
 
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
-        """Those that speak to an address."""
+        """Return the owned clients that are connected to a local address."""
         return map(self._owned.__getitem__, self.index.at(address))
 
     def shards(self) -> list[int]:
-        """Those of our shards that have clients."""
+        """Return the shards that contain owned clients."""
         return [shard for shard, clients in enumerate(self._in_shard) if clients]
 
     def owned_in(self, shard: int) -> tuple[OwnedRecord, ...]:
-        """Those of one of our shards."""
+        """Return the owned clients of a shard."""
         return tuple(self._owned[client] for client in self._in_shard[shard])
 
     def away(self) -> Iterator[ClientRecord]:
-        """Owned clients that connected to another gateway."""
+        """Return the owned clients whose home is another gateway."""
         return (self._owned[client].record for client in self._away)
 
     def take_away_news(self) -> list[tuple[ClientId, bool]]:
-        """Which of those came or changed (True), or went (False), since the last call."""
+        """Return the changes to `away` since the last call: True for added or changed, False for removed."""
         news, self._away_news = self._away_news, []
         return news
 
     def copies(self) -> dict[int, int]:
-        """How many clients have so many acknowledged copies that can be used; more than are wanted count as
-        wanted."""
+        """Return a histogram of clients by usable, acknowledged copies, capped at the configured number."""
         counts = Counter({number: count for number, (count, _) in self.lack.by_copies().items()})
         counts[0] += len(self.immovable)
         counts[self._settings.replicas] += len(self._owned) - len(self.lack) - len(self.immovable)
         return dict(sorted((+counts).items()))
 
     def replicas_of(self, client: ClientId) -> tuple[GatewayInstance, ...]:
-        """Where copies of a client's record belong, in takers' order."""
+        """Return the gateways that should hold a client's record, in takeover order."""
         owned = self._owned.get(client)
         shard = owned.placed_in if owned is not None else shard_of(client, owner=self._me.gateway)
         return self._wanted(client, shard, owned.record.state if owned is not None else None)
 
     def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
-        """Clients that speak to one of these addresses are taken over with it: the first copies of their
-        records belong to those who would take it, in their order."""
-        if takers != self._together:
-            self._together = takers
+        """Set the standbys of each service address. They become the first replicas of its clients, in
+        order."""
+        if takers != self._address_standbys:
+            self._address_standbys = takers
             self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
 
     def invite(self, client: ClientId, holder: GatewayInstance) -> None:
-        """Keeps a copy of an owned client at a live gateway more than its shard says, as the last taker."""
+        """Add a live gateway as an extra replica (a guest) of an owned client, last in takeover order."""
         owned = self._owned.get(client)
         # mark: failback-target-invited
         if owned is not None and self._guests.get(client) != holder:
@@ -202,7 +202,7 @@ class Replicator:
             self._place_one(owned, {*owned.copies, *self.replicas_of(client)})
 
     def dismiss_guests(self) -> None:
-        """Copies are where the shards say, and nowhere else: invitations end."""
+        """Remove all extra replicas that `invite` added."""
         guests, self._guests = self._guests, {}
         for client in guests:
             owned = self._owned.get(client)
@@ -210,7 +210,7 @@ class Replicator:
                 self._place_one(owned, set(owned.copies))
 
     def create(self, client: ClientId, state: ClientState, *, home: GatewayName | None = None) -> OwnedRecord:
-        """A client that connected to our own IKE daemon: epoch 1, all lanes ours."""
+        """Create the record of a client that connected to our IKE daemon, with epoch 1 and all lanes."""
         record = ClientRecord(
             client=client,
             owner=self._me.gateway,
@@ -220,7 +220,8 @@ class Replicator:
             keys=(),
             replicas=self.replicas_of(client),
             home=home or self._me.gateway,
-            # Nobody asks a client anything before it is told of.
+            # A new client is reported before any request is sent to it, so a nonzero ID marks an older
+            # IKE_SA.
             found_ike_sa=state.ike_sa.spis if state.ike_sa.message_id_initiator else None,
         )
         return self.own(self._with_keys(record, state, self._me))
@@ -234,9 +235,9 @@ class Replicator:
             self._away_news.append((client, True))
 
     def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> OwnedRecord:
-        """Starts to own a record as it stands: `owner` and `epoch` are ours already."""
+        """Start owning a record. The caller has already set its `owner` and `epoch`."""
         if not self.keeps_copies:
-            # One that stood still hears from nobody else that the client has gone on.
+            # Without replicas, only we can tell a former owner that stalled that its client has moved.
             former = (*former, *record.former_owners)
         sequence = max(record.sequence, self._drops.owned_again(record.client))
         shard = shard_of(record.client, owner=self._me.gateway)
@@ -255,7 +256,7 @@ class Replicator:
         self._released.pop(record.client, None)
         before = self._owned.get(record.client)
         if before is not None:
-            # Another epoch, and the same client.
+            # The same client under a new epoch.
             owned.in_use = before.in_use
         self.index.replace(record.client, before.record.state if before else None, record.state)
         self._owned[record.client] = owned
@@ -275,11 +276,11 @@ class Replicator:
         return owned
 
     def change(self, client: ClientId, state: ClientState, *, is_found: bool = False) -> OwnedRecord | None:
-        """New state of an owned client; None if it is not owned, or nothing changed.
+        """Update an owned client's state. Return None if the client is not owned or nothing changed.
 
         Args:
-            is_found: keys that are new to us may have been there before us. Whoever made them, and whom he
-                granted lanes, is not known: nobody gets lanes of them from us, and they are replaced soon.
+            is_found: new keys in `state` may predate this instance. Their creator and lane grants are
+                unknown, so we grant no lanes for them, and they are rekeyed soon.
         """
         owned = self._owned.get(client)
         if owned is None:
@@ -291,7 +292,7 @@ class Replicator:
         if counted_up == state:
             if counted_up is owned.record.state:
                 return None
-            # By far the most frequent change.
+            # Only message IDs changed, which is by far the most frequent case.
             self._amend(owned, msgspec.structs.replace(owned.record, state=state))
             return owned
         self.index.replace(client, owned.record.state, state)
@@ -314,7 +315,7 @@ class Replicator:
             owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
         self._bump(owned, record.with_counters(()))
         if placed_in != owned.placed_in:
-            # It is seen only now that it is the peer of another connection here.
+            # The new state shows that the client has the same peer as another owned client.
             del self._placed_in[owned.placed_in][client]
             self._placed_in[placed_in][client] = None
             owned.placed_in = placed_in
@@ -322,13 +323,13 @@ class Replicator:
         return owned
 
     def raise_ceiling(self, client: ClientId, outbound_spi: int, numbers: NumberRange) -> None:
-        """Announces that numbers up to `numbers.last` may be sent; usable once acknowledged (rule R3)."""
+        """Announce that we may send up to `numbers.last`. The range is usable once acknowledged (rule R3)."""
         owned = self._owned[client]
         owned.in_use = {**owned.in_use, outbound_spi: numbers}
         self._bump(owned, owned.record.with_ceilings({outbound_spi: numbers.last}))
 
     def note_obeyed(self, client: ClientId, redirect: SentRequest) -> None:
-        """An owned client has answered a redirect of ours: so far it has come, and is here."""
+        """Record that an owned client has confirmed one of our redirects."""
         owned = self._owned.get(client)
         if owned is None or owned.record.state.ike_sa.spis != redirect.spis:
             return
@@ -346,7 +347,8 @@ class Replicator:
         return True
 
     def note_untaken(self, client: ClientId, request: SentRequest | None) -> None:
-        """Whoever takes an owned client over must know which requests it may be waiting for."""
+        """Record the first request that the client may not have processed, which a new owner needs to
+        know."""
         owned = self._owned.get(client)
         if owned is not None and owned.record.first_untaken != request:
             self._bump(owned, msgspec.structs.replace(owned.record, first_untaken=request))
@@ -359,17 +361,17 @@ class Replicator:
         is_released: bool = False,
         now_ns: int = 0,
     ) -> ClientRecord | None:
-        """Stops owning, and our replicas drop their copies of our epoch.
+        """Stop owning a client, and have the replicas drop their copies of our epoch.
 
-        Lanes are burnt. But a creator that never left its own numbers has used none of them, and can be
-        granted none by the new owner: it keeps them, or it could not take the client back before a rekey.
+        Our lanes are burnt, with one exception. A key's creator that never left its own range has used no
+        lanes, and the new owner cannot grant it any. It keeps them, so that it can take the client back
+        before a rekey.
 
-        A new owner knows the replicas of the record that it took, and not those chosen since.
+        We send the drops because the new owner does not know replicas chosen after the version that it took.
 
         Args:
-            successor: the new owner, if there is one: it gets a moment to have copies of its own, and as
-                long as it does not live the old ones are better than none.
-            is_released: replicas keep their copies, and one of them becomes the new owner.
+            successor: the new owner, if any. Drops wait until it is alive and has had time to replicate.
+            is_released: the replicas keep their copies, and one of them becomes the new owner.
         """
         owned = self._owned.pop(client, None)
         if owned is None:
@@ -393,7 +395,7 @@ class Replicator:
             del self._away[client]
             self._away_news.append((client, False))
         self._stop_waiting(client)
-        # Former holders may not have heard yet that we own it, and nobody else knows of them.
+        # Include former replicas: they may not know that we own the client, and only we know of them.
         holders = dict.fromkeys((*(holder.gateway for holder in owned.copies), *owned.former))
         if is_released:
             self.release(client)
@@ -405,23 +407,23 @@ class Replicator:
         return owned.record
 
     def release(self, client: ClientId) -> None:
-        """A client that we do not own, and have nothing of, is left to whoever has a copy."""
+        """Leave a client that we no longer own or have state for to the gateways that hold a copy."""
         self._released[client] = self._flushed_ns
         self._has_released = True
         if len(self._released) > DROPS_MAX:
             del self._released[next(iter(self._released))]
 
     def take_has_released(self) -> bool:
-        """True if a client was released since the last call: a replica may not have heard of it."""
+        """Return whether a client was released since the last call. A replica may have missed the release."""
         has_released, self._has_released = self._has_released, False
         return has_released
 
     def is_released(self, client: ClientId) -> bool:
-        """True as long as nobody is known to have it."""
+        """Return True for a released client until a new owner is known."""
         return client in self._released
 
     def succeeded(self, client: ClientId, owner: GatewayName) -> None:
-        """A client that was ours has yet another owner."""
+        """Note the latest owner of a former client of ours."""
         self._released.pop(client, None)
         self._drops.succeeded(client, owner)
 
@@ -433,15 +435,15 @@ class Replicator:
         reserves: ShardMap = NOWHERE,
         emptied: Iterable[GatewayInstance] = (),
     ) -> int:
-        """Sets where copies belong. New replicas are added before old ones that live are removed (rule R6).
+        """Set the replicas of each shard. New replicas are added before live old ones are removed (rule R6).
 
-        `reserves` are tried for clients that a replica cannot take. `emptied` keep nothing that does not
-        belong there, even if a client has fewer copies then.
+        `reserves` are tried for clients that a replica refuses. Draining gateways (`emptied`) lose their
+        surplus copies even if that leaves a client with fewer.
 
-        Of very many clients most are placed by the next calls of `tick`: others have their turn in between.
+        With many clients, later calls of `tick` do most of the work, so that other tasks can run in between.
 
         Returns:
-            How many shards have other replicas than before.
+            The number of shards whose replicas changed.
         """
         live_before, self._live_holders = self._live_holders, frozenset(alive)
         self._live = {holder.gateway for holder in self._live_holders}
@@ -454,13 +456,14 @@ class Replicator:
         for client in [each for each, guest in self._guests.items() if guest not in self._live_holders]:
             del self._guests[client]
         dead = frozenset(self._dead())
-        # The newly dead, or emptied, may have copies, not yet superfluous, of any shard; who takes a service
-        # address has copies of all its clients.
+        # Revisit all shards if a gateway has just died or begun to drain, since it may hold leftover copies
+        # of any shard, or if a standby of a service address has joined, since it replicates all clients of
+        # that address.
         came = self._live_holders - live_before
         is_known = (
             dead <= self._leaving
             and self._emptied <= before
-            and all(came.isdisjoint(takers) for takers in self._together.values())
+            and all(came.isdisjoint(takers) for takers in self._address_standbys.values())
         )
         self._to_place.update(dict.fromkeys(moved if is_known else range(SHARD_COUNT)))
         self._leaving = dead
@@ -468,19 +471,23 @@ class Replicator:
         return len(moved)
 
     def take_succeeded(self) -> tuple[ClientId, ...]:
-        """Clients that became ours since the last call, or are under a new epoch, and whose former owners and
-        holders have to hear of it."""
+        """Return the clients with a new epoch since the last call, whose former owners and replicas must be
+        notified.
+        """
         clients, self._succeeded = tuple(self._succeeded), {}
         return clients
 
     def take_short_of_lanes(self) -> tuple[ClientId, ...]:
-        """Clients that a replica could not take over, since we have no lanes to give: new keys are due."""
+        """Return the clients that need a rekey because we had no lanes to grant to one of their replicas."""
         clients, self._short_of_lanes = tuple(self._short_of_lanes), {}
         return clients
 
     def keys_to_replace(self, record: ClientRecord) -> tuple[int, ...]:
-        """Outbound SPIs of keys that were negotiated by others, or by an earlier boot of ours, of those that
-        others had meanwhile, and of those of which we have no lanes left to give (rule R8)."""
+        """Return the outbound SPIs of the keys that need a rekey (rule R8).
+
+        These are keys that another gateway or an earlier instance negotiated, that another gateway has used
+        since, or for which we have no lanes left to grant.
+        """
         return tuple(
             key.outbound_spi
             for key in record.keys
@@ -490,10 +497,10 @@ class Replicator:
         )
 
     def update_counters(self, client: ClientId, counters: tuple[SaCounters, ...]) -> bool:
-        """New sequence numbers of an owned client: much cheaper than a new state.
+        """Update an owned client's sequence numbers. This is much cheaper than `change`.
 
         Returns:
-            True if more was received of it than before.
+            True if more traffic has been received from the client.
         """
         owned = self._owned.get(client)
         if owned is None:
@@ -509,9 +516,10 @@ class Replicator:
     def hear_acknowledgement(
         self, sender: GatewayInstance, message: AcknowledgeRecords, *, now_ns: int
     ) -> list[ClientId]:
-        """Returns the clients of which `sender` has the latest version now."""
+        """Process an acknowledgement. Return the clients whose latest version `sender` now has."""
         complete: list[ClientId] = []
-        # Before it acknowledges anything, it tells whether an earlier boot had called clients of ours.
+        # Before its first acknowledgement, a replica reports whether its previous instance redirected clients
+        # of ours.
         self._lost.pop(sender.gateway, None)
         delivery = self._deliveries.get(sender)
         if delivery is None:
@@ -523,7 +531,7 @@ class Replicator:
             if owned is None or copy is None or owned.record.epoch != version.epoch:
                 continue
             if copy.acknowledged < owned.since <= version.sequence and owned.record.counters:
-                # They may have gone on while the copy was under way.
+                # The counters may have advanced while the record was in flight.
                 delivery.counters.add(client)
             copy.acknowledged = max(copy.acknowledged, version.sequence)
             if copy.acknowledged >= copy.sent:
@@ -537,7 +545,7 @@ class Replicator:
         return complete
 
     def hear_verdicts(self, sender: GatewayInstance, message: TellVerdicts) -> None:
-        """A replica has found out whether it could take clients over."""
+        """Process a replica's report of which clients it could take over."""
         if message.has_new_means:
             self._to_place.update(dict.fromkeys(self._refusals.hear_of_new_means(sender)))
         for verdict in message.verdicts:
@@ -560,17 +568,17 @@ class Replicator:
         self._drops.acknowledged(sender, versions, now_ns=now_ns)
 
     def has_copies_at(self, gateway: GatewayName) -> bool:
-        """True if it has copies of our records, or is to get some."""
+        """Return True if a gateway holds copies of our records or is about to get some."""
         return any(holder.gateway == gateway for holder in self._deliveries)
 
-    # For audits.
+    # Used by audits.
 
     def holders(self) -> tuple[GatewayInstance, ...]:
-        """Live replicas of any of our records."""
+        """Return the live replicas of any of our records."""
         return tuple(holder for holder in self._deliveries if holder.gateway in self._live)
 
     def settled_records(self, holder: GatewayInstance, shard: int) -> Iterator[ClientRecord]:
-        """Records of a shard that a replica has acknowledged in their latest version."""
+        """Yield the records of a shard whose latest version a replica has acknowledged."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
             copy = owned.copies.get(holder)
@@ -578,7 +586,7 @@ class Replicator:
                 yield owned.record
 
     def versions_sent(self, holder: GatewayInstance, shard: int) -> Iterator[RecordVersion]:
-        """What a replica has of a shard once it has read all that is under way to it."""
+        """Yield the versions that a replica will hold for a shard once everything in flight has arrived."""
         for client in self._in_shard[shard]:
             owned = self._owned[client]
             copy = owned.copies.get(holder)
@@ -587,7 +595,7 @@ class Replicator:
 
     # mark: missing-copy-resent
     def send_again(self, holder: GatewayInstance, clients: Iterable[ClientId]) -> None:
-        """A replica lacks these, or has them in other versions, whatever it acknowledged."""
+        """Resend records that a replica lacks or holds in another version, despite its acknowledgements."""
         for client in clients:
             owned = self._owned.get(client)
             copy = owned.copies.get(holder) if owned is not None else None
@@ -597,10 +605,10 @@ class Replicator:
                 self._delivery(holder).add(client)
 
     def drop_if_superfluous(self, holder: GatewayInstance, version: RecordVersion) -> bool:
-        """Have a replica drop a record of an epoch of ours that it should hold no longer.
+        """Have a replica drop a record from one of this instance's epochs, unless it should hold the record.
 
         Returns:
-            True if it should; False for one that is on its way there in a newer version.
+            True if a drop was queued.
         """
         owned = self._owned.get(version.client)
         is_wanted = owned is not None and holder in owned.copies
@@ -610,21 +618,21 @@ class Replicator:
         return True
 
     def surplus_at(self, holder: GatewayInstance) -> int:
-        """How many records a replica may have besides those that belong there, about."""
+        """Estimate how many superfluous records a replica may hold."""
         return len(self._released) + self._drops.count_at(holder.gateway)
 
     def has_caught_up(self, holder: GatewayInstance) -> bool:
-        """False for a replica that is yet to be told of very many records, or to acknowledge them."""
+        """Return False while placement is in progress or a replica has a large backlog."""
         delivery = self._deliveries.get(holder)
         return not self._to_place and (delivery is None or len(delivery) <= _BEHIND_MAX)
 
     def tick(self) -> None:
-        """Goes on with placing."""
+        """Continue an unfinished placement."""
         if self._to_place:
             self._place_some()
 
     def flush(self, *, is_taking_over: bool = False, now_ns: int) -> Outbox:
-        """Everything that is due to be sent."""
+        """Return all messages that are due."""
         out: Outbox = []
         self._flushed_ns = now_ns
         for client in self._touched:
@@ -636,7 +644,7 @@ class Replicator:
                 self._tell(holder, clients, out)
             counted = delivery.counters.take_due(now_ns=now_ns)
             if counted:
-                self._tell_counters(holder, counted, out)
+                self._send_counters(holder, counted, out)
         for name, message in self._drops.take_due(
             self._live, lacking=self.lack.without_any, released=self._released, now_ns=now_ns
         ):
@@ -645,7 +653,7 @@ class Replicator:
         return out
 
     def next_deadline_ns(self) -> int | None:
-        """When something waits to be sent, or is unacknowledged and must be sent again."""
+        """Return when the next transmission, retransmission or placement step is due."""
         return earliest(
             self._drops.next_deadline_ns(),
             self._flushed_ns if self._to_place else None,
@@ -653,8 +661,10 @@ class Replicator:
         )
 
     def gateway_restarted(self, gateway: GatewayName, boot: BootId) -> None:
-        """What it kept is gone, unless it was only thought to be an earlier boot for a while, or is so now:
-        it is still told what to drop."""
+        """Note that a restarted gateway has lost its copies, unless `boot` is the instance declared dead.
+
+        Pending drops are kept, in case the restart is a misjudgement and the copies still exist.
+        """
         # mark: departed-instance-copy-dropped
         if GatewayInstance(gateway, boot) in self._departed:
             return
@@ -664,7 +674,8 @@ class Replicator:
             del self._departed[holder]
 
     def take_lost(self, replica: GatewayInstance) -> tuple[ClientId, ...]:
-        """Owned clients whose records an earlier boot of a gateway may have had to its end."""
+        """Return the owned clients whose records a gateway's previous instance may have held when it
+        ended."""
         clients = dict.fromkeys(self._lost.pop(replica.gateway, ()))
         for holder in [each for each in self._departed if each.gateway == replica.gateway]:
             if holder != replica:
@@ -672,17 +683,17 @@ class Replicator:
         return tuple(client for client in clients if client in self._owned)
 
     def _place_of_peer(self, client: ClientId, state: ClientState, shard: int) -> int:
-        """Where the copies of a client belong: all connections of one peer are taken over by one gateway."""
+        """Return the shard to place a client in. All connections of a peer must fail over to one gateway."""
         for other in self.index.of_peer(state):
             if other != client and other in self._owned:
                 return self._owned[other].placed_in
         return shard
 
     def _wanted(self, client: ClientId, shard: int, state: ClientState | None) -> tuple[GatewayInstance, ...]:
-        """Where copies of a client's record belong, in takers' order."""
+        """Return the gateways that should hold a client's record, in takeover order."""
         replicas = self._shards[shard]
-        if self._together and state is not None:
-            takers = self._together.get(state.ike_sa.local.address, ())
+        if self._address_standbys and state is not None:
+            takers = self._address_standbys.get(state.ike_sa.local.address, ())
             first = [holder for holder in takers if holder in self._live_holders]
             copies = max(len(replicas), self._settings.replicas)
             replicas = tuple(dict.fromkeys((*first, *replicas)))[:copies]
@@ -691,7 +702,7 @@ class Replicator:
         return replicas if guest is None or guest in replicas else (*replicas, guest)
 
     def _note_copies(self, owned: OwnedRecord, *, now_ns: int) -> None:
-        """Counts what a client has now: copies, a lack of them, or nobody who could take it."""
+        """Update a client's entries in `lack` and `immovable`."""
         client, obstacle = owned.record.client, owned.obstacle()
         self.immovable.note(client, obstacle)
         if obstacle is None:
@@ -706,7 +717,7 @@ class Replicator:
         return delivery
 
     def _with_keys(self, record: ClientRecord, state: ClientState, creator: GatewayInstance) -> ClientRecord:
-        """Keys that the record did not have are their creator's: ours, if our IKE daemon negotiated them."""
+        """Align the record's keys with the CHILD_SAs in `state`, attributing new keys to `creator`."""
         known = {key.outbound_spi: key for key in record.keys}
         keys = []
         for child in state.children:
@@ -730,7 +741,7 @@ class Replicator:
         self._touch(owned)
 
     def _amend(self, owned: OwnedRecord, record: ClientRecord) -> None:
-        """As `_bump`, if nothing but replicas and message IDs is new."""
+        """Like `_bump`, for a change of only the replicas or message IDs."""
         owned.record = msgspec.structs.replace(record, sequence=owned.record.sequence + 1)
         self._touch(owned)
 
@@ -741,7 +752,7 @@ class Replicator:
             self._delivery(holder).add(client, is_whole=copy.acknowledged < owned.since)
 
     def _dead(self) -> list[GatewayInstance]:
-        """Holders of copies that do not live."""
+        """Return the replicas that are no longer alive."""
         return [holder for holder in self._deliveries if holder not in self._live_holders]
 
     def _place_some(self) -> None:
@@ -768,13 +779,14 @@ class Replicator:
             if len(departed) < DROPS_MAX:
                 departed[owned.record.client] = copy
             owned.former = tuple(dict.fromkeys((*owned.former, holder.gateway)))
-            # It may be alive after all, with its copy.
+            # The replica may in fact be alive and still hold its copy.
             self._drops.add(holder.gateway, RecordVersion.of(owned.record))
             self._delivery(holder).forget(owned.record.client)
         wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
         for holder in wanted:
             if holder not in owned.copies:
-                # What one has that was taken for dead, it says itself: see AmendRecords.
+                # A returning replica resumes from its old state. Its response to AmendRecords shows what it
+                # still has.
                 known = self._departed.get(holder, {}).pop(owned.record.client, None)
                 owned.copies[holder] = known or Copy()
                 if known is not None:
@@ -790,7 +802,7 @@ class Replicator:
         self._remove_superfluous(owned)
 
     def _remove_superfluous(self, owned: OwnedRecord) -> None:
-        """Gives up copies that are where none belong, once there are enough others."""
+        """Drop the copies on gateways that are no longer wanted, once there are enough others."""
         record = owned.record
         wanted = self._wanted(record.client, owned.placed_in, record.state)
         if tuple(owned.copies) == wanted or not owned.copies.keys() - wanted:
@@ -811,7 +823,7 @@ class Replicator:
         self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
 
     def _tell(self, holder: GatewayInstance, clients: list[ClientId], out: Outbox) -> None:
-        """The latest version of records to a replica: whole, or what it does not know of them."""
+        """Send the latest version of these records to a replica, whole or as amendments."""
         whole: list[RecordCopy] = []
         amended: dict[tuple[GatewayInstance, ...], list[Amendment]] = {}
         is_older = self._refusals.is_of_older_release(holder)
@@ -836,7 +848,7 @@ class Replicator:
                 out.append((holder.gateway, AmendRecords(replicas=replicas, amendments=these)))
 
     def _forget_departed(self, gateway: GatewayName, versions: Iterable[RecordVersion]) -> None:
-        """What is dropped there is burnt: nothing of it can be gone on with."""
+        """Forget a departed replica's copies once it is told to drop them, because that burns its lanes."""
         for holder, departed in self._departed.items():
             if holder.gateway == gateway:
                 for version in versions:
@@ -858,8 +870,8 @@ class Replicator:
         )
         return LaneGrant(outbound_spi=key.outbound_spi, lanes=lanes)
 
-    def _tell_counters(self, holder: GatewayInstance, clients: Iterable[ClientId], out: Outbox) -> None:
-        """The latest sequence numbers to a replica. Those of clients that it does not know yet follow."""
+    def _send_counters(self, holder: GatewayInstance, clients: Iterable[ClientId], out: Outbox) -> None:
+        """Send the latest counters to a replica. Clients that it has not acknowledged yet follow later."""
         updates = []
         for client in clients:
             owned = self._owned.get(client)

@@ -1,4 +1,4 @@
-"""Records kept for other gateways."""
+"""The replica's side of replication: stores copies of other gateways' records."""
 
 from __future__ import annotations
 
@@ -17,18 +17,21 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, 
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
 
 PARTS_MAX = 4_000_000
-"""Parts of all records (see `ClientRecord.parts`): 200,000 clients with one CHILD_SA each; 4 GB at worst."""
+"""Total size limit, in `ClientRecord.parts`: 200,000 clients with one CHILD_SA each, and at most 4 GB."""
 OWNER_PARTS_MAX = PARTS_MAX * 3 // 4
-"""Of one owner, so that nobody takes the room of everybody else: 150,000 clients. In a mesh of three gateways
-the replicas of one with very many clients have to keep them all."""
+"""Limit per owner (150,000 clients), so that one owner cannot fill the store. It is high because in a mesh of
+three, each replica holds all clients of a large owner.
+"""
 _LATELY_READ_MAX = 2_048
-"""Some 6 kB each. So many are between another taker's claim and its first copy, when very many move."""
+"""Decoded records cached, about 6 kB each. In a large failover, this many lie between another standby's claim
+and its first copy.
+"""
 _FORGOTTEN_AT_ONCE = 512
-"""To free so many takes some 4 ms."""
+"""Freeing this many decoded records takes about 4 ms."""
 
 
 def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
-    """The keys of a record, as the ledger knows them."""
+    """Return the `LaneLedger` IDs of a record's keys."""
     return tuple((record.client, key.outbound_spi, key.creator) for key in record.keys)
 
 
@@ -41,19 +44,19 @@ class RecordStore:
         self._lately_read = LatelyRead(_LATELY_READ_MAX)
         self._records: dict[ClientId, PackedRecord] = {}
         self._parts: Counter[GatewayName] = Counter()
-        """By owner."""
+        """Stored size, by owner."""
         self._counts: Counter[GatewayName] = Counter()
-        """Records, by owner."""
+        """Number of records, by owner."""
         self._of_owner: dict[GatewayName, dict[int, dict[ClientId, None]]] = {}
-        """By owner and shard."""
+        """Clients by owner and shard."""
         self._unfit: dict[ClientId, None] = {}
         self._activities = 0
-        """Counted through all clients."""
+        """A counter shared by all clients, and the source of `PackedRecord.activity`."""
         self._of_address: ClientIndex[bytes] = ClientIndex()
-        """By virtual address, packed."""
+        """By packed virtual IP."""
         self._peers: ClientIndex[bytes] = ClientIndex()
         self._of_ike_sa: ClientIndex[bytes] = ClientIndex()
-        """By the responder's SPI of the current IKE_SA: that is enough to find one."""
+        """By the responder SPI of the current IKE_SA, which is enough to identify it."""
 
     def __len__(self) -> int:
         return len(self._records)
@@ -66,11 +69,11 @@ class RecordStore:
         return self._lately_read.unpack(client, kept) if kept is not None else None
 
     def forget_read(self) -> None:
-        """Nothing moves: records stay packed, until they are asked for again."""
+        """Evict a batch of decoded records from the cache. Called while no client is moving."""
         self._lately_read.forget_oldest(_FORGOTTEN_AT_ONCE)
 
     def peek(self, client: ClientId) -> PackedRecord | None:
-        """What is known of a record without looking into it. Not to be changed."""
+        """Return a record without decoding it. The caller must not modify it."""
         return self._records.get(client)
 
     def clients(self) -> tuple[ClientId, ...]:
@@ -80,7 +83,7 @@ class RecordStore:
         return (kept.unpack() for kept in self._records.values())
 
     def owners(self) -> tuple[GatewayName, ...]:
-        """Gateways whose records are here, in the order in which they came."""
+        """Return the gateways whose records are stored here, in order of arrival."""
         return tuple(self._of_owner)
 
     def has_any_of(self, owner: GatewayName) -> bool:
@@ -93,25 +96,25 @@ class RecordStore:
         return tuple(chain.from_iterable(self._of_owner.get(owner, {}).values()))
 
     def shards_of(self, owner: GatewayName) -> tuple[int, ...]:
-        """Shards of an owner of which something is here."""
+        """Return an owner's shards that have records here."""
         return tuple(self._of_owner.get(owner, ()))
 
     def clients_of_shard(self, owner: GatewayName, shard: int) -> tuple[ClientId, ...]:
         return tuple(self._of_owner.get(owner, {}).get(shard, ()))
 
     def versions_of_shard(self, owner: GatewayName, shard: int) -> Iterator[RecordVersion]:
-        """What is here of one shard of an owner."""
+        """Yield the stored record versions of one of an owner's shards."""
         for client in self._of_owner.get(owner, {}).get(shard, ()):
             kept = self._records[client]
             yield RecordVersion(client=client, epoch=kept.epoch, sequence=kept.sequence)
 
     def predecessors(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
-        """Other records of the same peer: it connected anew, or has several connections.
+        """Return the other records of the same peer, which has reconnected or has several connections.
 
         Args:
-            keys: the peer's, if they are at hand.
+            keys: the record's peer keys, if already computed.
         """
-        # Of one that was found with an IKE daemon nothing but its IKE_SA may be known yet.
+        # For a client found in an IKE daemon, only the IKE_SA may be known so far.
         # mark: site-matched-by-ike-sa
         same = self._of_ike_sa.of(record.state.ike_sa.spis.responder)
         found = dict.fromkeys(self._peers.with_any(keys or peer_keys(record.state)) + same)
@@ -121,17 +124,17 @@ class RecordStore:
         return tuple(self._lately_read.unpack(client, self._records[client]) for client in found)
 
     def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
-        """Records of clients that have a virtual address."""
+        """Return the records of the clients with this virtual IP."""
         return tuple(self._records[client].unpack() for client in self._of_address.of(address.packed))
 
     def of_ike_sa(self, spis: IkeSpis) -> ClientRecord | None:
-        """The record of the client that has an IKE_SA now; of two, the one that came later."""
+        """Return the record whose current IKE_SA has these SPIs. If there are two, return the newer one."""
         client = self._of_ike_sa.latest(spis.responder)
         record = self.get(client) if client is not None else None
         return record if record is not None and record.state.ike_sa.spis == spis else None
 
     def has_room(self, record: ClientRecord) -> bool:
-        """True if a record, in place of the one known here, stays within PARTS_MAX and OWNER_PARTS_MAX."""
+        """Return True if storing this version of a record stays within PARTS_MAX and OWNER_PARTS_MAX."""
         known = self._records.get(record.client)
         parts = record.parts
         more = parts - (known.parts if known is not None else 0)
@@ -139,12 +142,12 @@ class RecordStore:
         return self._fits(record.owner, of_owner, more)
 
     def is_unfit(self, client: ClientId) -> bool:
-        """True for a copy with which the client could not be taken over here."""
+        """Return True if the client's record is here but this gateway could not take the client over."""
         kept = self.peek(client)
         return kept is not None and bool(kept.obstacle)
 
     def note_obstacle(self, client: ClientId, obstacle: str) -> None:
-        """See `PackedRecord.obstacle`."""
+        """Set `PackedRecord.obstacle`."""
         kept = self._records[client]
         kept.obstacle = obstacle
         if obstacle:
@@ -153,20 +156,20 @@ class RecordStore:
             self._unfit.pop(client, None)
 
     def obstacles_of(self, owner: GatewayName) -> Iterator[str]:
-        """Of each of its clients that could not be taken over here."""
+        """Return the reason for each of an owner's clients that this gateway could not take over."""
         unfit = map(self._records.__getitem__, self._unfit)
         return (kept.obstacle for kept in unfit if kept.owner == owner)
 
     def activity(self, client: ClientId) -> int:
-        """Higher for a client whose owner told later of something that it had sent; 0 for one not known."""
+        """Return `PackedRecord.activity`, or 0 for an unknown client."""
         kept = self._records.get(client)
         return kept.activity if kept is not None else 0
 
     def put(self, copy: RecordCopy) -> ClientRecord | None:
-        """Keeps a copy if it is newer.
+        """Store a copy if it is newer than the stored version.
 
         Returns:
-            None if it is kept (or was already), else the newer record known here.
+            The stored record if that is newer than the copy, otherwise None.
         """
         record = copy.record
         kept = self._records.get(record.client)
@@ -207,10 +210,10 @@ class RecordStore:
     def amend(
         self, amended: Amendment, replicas: tuple[GatewayInstance, ...], *, owner: GatewayName
     ) -> ClientRecord | None:
-        """Gives a record other replicas and message IDs, if it is here and else the same.
+        """Update a record's replicas and message IDs, if the amendment applies to the stored version.
 
         Returns:
-            The record known here, if its epoch is higher.
+            The stored record if its epoch is higher, otherwise None.
         """
         kept = self._records.get(amended.client)
         if kept is None or kept.epoch < amended.epoch:
@@ -233,19 +236,19 @@ class RecordStore:
         return None
 
     def has(self, client: ClientId, version: Version) -> bool:
-        """True if a record is here in a version, or in a newer one of the same epoch."""
+        """Return True if a record is stored in this version, or a newer one of the same epoch."""
         kept = self._records.get(client)
         return kept is not None and kept.epoch == version[0] and kept.sequence >= version[1]
 
     def take(self, client: ClientId) -> ClientRecord | None:
-        """Removes a record and leaves its lanes: its new owner is this gateway."""
+        """Remove and return a record but keep its lanes, because this gateway is its new owner."""
         record = self.get(client)
         if record is not None:
             self._unlink(client)
         return record
 
     def drop(self, client: ClientId, epoch: Epoch) -> bool:
-        """Removes a record of that epoch or an earlier one, and burns its lanes."""
+        """Remove a record of this or an earlier epoch, and burn its lanes."""
         kept = self._records.get(client)
         if kept is None or kept.epoch > epoch:
             return False
@@ -255,10 +258,10 @@ class RecordStore:
         return True
 
     def update_counters(self, update: CounterUpdate) -> ClientRecord | None:
-        """Counters of another epoch, or of an unknown client, are ignored.
+        """Merge new counters. Those of another epoch or an unknown client are ignored.
 
         Returns:
-            The record known here, if its epoch is higher.
+            The stored record if its epoch is higher, otherwise None.
         """
         kept = self._records.get(update.client)
         if kept is None:
@@ -268,13 +271,14 @@ class RecordStore:
         return kept.unpack() if kept.epoch > update.epoch else None
 
     def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
-        """Our own kernel had SAs of a client for a while: what it took, it must not take again."""
+        """Merge counters from SAs that were briefly in our kernel, so that their packets cannot be
+        replayed."""
         kept = self._records.get(client)
         if kept is not None:
             kept.count(counters)
 
     def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
-        """Remembers up to which numbers, by outbound SPI, a claimer may send."""
+        """Record the highest sequence numbers, by outbound SPI, that a claiming standby may send."""
         record = self.get(client)
         if record is not None:
             kept = self._records[client]
@@ -285,7 +289,7 @@ class RecordStore:
     def _succeed(
         self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]
     ) -> ClientRecord:
-        """A newer version with what is known here of its numbers. Keys that are gone are burnt."""
+        """Carry known ceilings and counters over to a newer version. Burn the lanes of removed keys."""
         keys = {key.outbound_spi: key for key in record.keys}
         ceilings = {}
         for key in known:
@@ -304,7 +308,7 @@ class RecordStore:
         return self._parts[owner] + of_owner <= OWNER_PARTS_MAX and self._parts.total() + more <= PARTS_MAX
 
     def _note_activity(self, kept: PackedRecord) -> None:
-        """The client sent something: its state changed, or more of it was received."""
+        """Mark a client as the most recently active, after a change of state or received traffic."""
         self._activities += 1
         kept.activity = self._activities
 

@@ -1,4 +1,4 @@
-"""Clients with fewer acknowledged copies than wanted: how many they have, and since when no more."""
+"""Tracks the owned clients that have too few acknowledged copies, and since when."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from gossipsa.identifiers import ClientId
 
 
 class UnderReplicated:
-    """Those who lack one or more.
+    """The clients that lack at least one copy.
 
     Args:
-        wanted: copies of each client; with 0 nobody lacks any.
+        wanted: copies wanted per client. With 0, no client is under-replicated.
     """
 
     def __init__(self, *, wanted: int) -> None:
         self._wanted = wanted
         self._with_at_most: tuple[dict[ClientId, int], ...] = tuple({} for _ in range(max(wanted, 1)))
-        """By number of copies: clients with so many or fewer, and since when, the oldest first."""
+        """Entry n maps the clients with at most n copies to the time when that began, oldest first."""
 
     def __len__(self) -> int:
         return len(self._with_at_most[-1])
@@ -32,11 +32,11 @@ class UnderReplicated:
 
     @property
     def since_ns(self) -> int | None:
-        """Since when the worst of them lacks any."""
+        """Since when the longest-waiting client has been under-replicated."""
         return next(iter(self._with_at_most[-1].values()), None)
 
     def note(self, client: ClientId, copies: int, *, now_ns: int) -> None:
-        """A client has so many now."""
+        """Set a client's current number of copies."""
         for number, clients in enumerate(self._with_at_most):
             if copies <= number < self._wanted:
                 clients.setdefault(client, now_ns)
@@ -44,13 +44,11 @@ class UnderReplicated:
                 clients.pop(client, None)
 
     def forget(self, client: ClientId) -> None:
-        """A client is not ours any more."""
         for clients in self._with_at_most:
             clients.pop(client, None)
 
     def by_copies(self) -> dict[int, tuple[int, int]]:
-        """By number of copies: how many clients have just so many, and since when the worst of them has had
-        no more."""
+        """Map each number of copies to the count of clients with exactly that many, and their oldest time."""
         found = {}
         fewer: dict[ClientId, int] = {}
         for number, clients in enumerate(self._with_at_most):

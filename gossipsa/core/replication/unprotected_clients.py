@@ -1,4 +1,4 @@
-"""Own clients that no gateway could take over if this one died: how many, why, and when that changes."""
+"""Tracks the owned clients that no gateway could take over, with reasons and changes."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from gossipsa.identifiers import ClientId
 
 
 class UnprotectedClients:
-    """Those that every replica refuses, and every other gateway that might have taken them.
+    """The clients that every replica and every substitute has refused.
 
     Attributes:
-        changes: how often a client began or ceased to be one.
+        changes: how often a client has entered or left this set.
     """
 
     def __init__(self) -> None:
         self._obstacles: dict[ClientId, IneligibleReason] = {}
         self._counts: Counter[IneligibleReason] = Counter()
         self._news: dict[ClientId, bool] = {}
-        """Who was movable when news were last taken, and is not any more, or the other way round (False)."""
+        """Changes since the last `take_news`: True if a client became unprotected, False for the reverse."""
         self.changes = 0
 
     def __len__(self) -> int:
@@ -31,7 +31,7 @@ class UnprotectedClients:
 
     @property
     def counts(self) -> Mapping[IneligibleReason, int]:
-        """How many there are for each reason."""
+        """The number of unprotected clients per reason."""
         return self._counts
 
     @property
@@ -39,7 +39,7 @@ class UnprotectedClients:
         return bool(self._news)
 
     def note(self, client: ClientId, obstacle: IneligibleReason | None) -> None:
-        """A client cannot be moved, or (None) can be, or may be."""
+        """Set why a client cannot fail over. None means that it can, or that this is not known yet."""
         known = self._obstacles.get(client)
         if known is obstacle:
             return
@@ -51,12 +51,14 @@ class UnprotectedClients:
             self._turn(client, is_immovable=obstacle is not None)
 
     def forget(self, client: ClientId) -> None:
-        """A client is not ours any more."""
+        """Remove a client that is no longer ours, without reporting a change."""
         self._uncount(client)
         self._news.pop(client, None)
 
     def take_news(self) -> tuple[dict[IneligibleReason, list[ClientId]], list[ClientId]]:
-        """Who ceased to be movable since the last call, by reason, and who began to be."""
+        """Return the clients that became unprotected since the last call, by reason, and those that
+        recovered.
+        """
         news, self._news = self._news, {}
         stuck: dict[IneligibleReason, list[ClientId]] = {}
         for client, is_immovable in news.items():
@@ -65,7 +67,7 @@ class UnprotectedClients:
         return stuck, [client for client, is_immovable in news.items() if not is_immovable]
 
     def _turn(self, client: ClientId, *, is_immovable: bool) -> None:
-        """What is turned twice is no news."""
+        """Record a change. Two opposite changes cancel out."""
         self.changes += 1
         if self._news.pop(client, None) is None:
             self._news[client] = is_immovable
