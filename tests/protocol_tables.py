@@ -36,9 +36,7 @@ from the message structs by `python -m tests.protocol_tables`; edit their docstr
 - A value after `=` is the default, which applies if the array ends before that field.
 - Fields and messages marked "level 2" are never sent to a gateway of protocol level 1.
 - A field named `boot` is an instance ID. The [architecture](architecture.md#terms) explains the other terms.
-- `MeshIdentity` and `Verdict` each name two types. The mesh identity is under "Handshakes, introductions and
-  files", and the IKE identity under "Structures". `ClaimAnswer` uses the enumeration `Verdict`, and
-  `TellVerdicts` the structure.
+- `MeshIdentity` is the mesh identity of a gateway, and `Identity` an IKE identity.
 """
 
 

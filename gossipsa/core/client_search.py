@@ -1,4 +1,4 @@
-"""Whether a client is the one that an operator means: by identity, address, id or SPI."""
+"""Matches an operator's search text against clients, by identity, address, client ID or SPI."""
 
 from __future__ import annotations
 
@@ -13,17 +13,16 @@ _HEX_DIGITS_MIN = 8
 
 
 class ClientSearch:
-    """One text, compared with names of clients.
+    """A case-insensitive search for a client.
 
     Args:
-        text: an IKE identity, or its part before an `@` or a dot, or the common name in it; a virtual address
-            or the address that the client has outside; the beginning of its id; an SPI of its IKE_SA. Letter
-            case does not count.
+        text: an IKE identity, its part before an `@` or a dot, or its common name; a virtual IP or the
+            client's outer address; or at least 8 leading hex digits of the client ID or an IKE SPI.
     """
 
     def __init__(self, text: str) -> None:
         self._text = text.strip().casefold()
-        # The last value of a distinguished name; its encoding may have two bytes a character.
+        # Of a distinguished name, take the last value. It may be encoded with two bytes per character.
         letters = self._text.rpartition("=")[2].strip()
         self._letters = (letters.encode(), letters.encode("utf-16-be"))
         self._traces = []
@@ -42,15 +41,14 @@ class ClientSearch:
             self._traces.append(digits)
 
     def leaves_trace_in(self, data: bytes) -> bool:
-        """False if an encoded record cannot be that client's: told in a fraction of the time that it takes
-        to decode it."""
+        """Return False if an encoded record cannot match. This filter is much faster than decoding."""
         if not self._text.isascii() or any(trace in data for trace in self._traces):
             return True
         small = data.lower()
         return any(letters in small for letters in self._letters)
 
     def means(self, names: Iterable[str], *, numbers: Iterable[str] = ()) -> bool:
-        """True if one of a client's names is the text, or one of its numbers begins with it."""
+        """Return True if the text matches one of a client's names, or is a prefix of one of its numbers."""
         if not self._text:
             return False
         return any(self._is(name.casefold()) for name in names) or (
@@ -71,7 +69,7 @@ class ClientSearch:
 
 
 def names_of(ike_sa: IkeSa) -> tuple[str, ...]:
-    """What people call a client: its identity (by EAP if it has one), its virtual addresses, where it is."""
+    """Return a client's searchable names: EAP or IKE identity first, then virtual IPs and outer address."""
     identity = identity_text(ike_sa.remote_eap_identity or ike_sa.remote_identity)
     other = identity_text(ike_sa.remote_identity)
     names = (identity, *map(str, ike_sa.virtual_addresses), str(ike_sa.remote.address), other)
@@ -79,12 +77,12 @@ def names_of(ike_sa: IkeSa) -> tuple[str, ...]:
 
 
 def numbers_of(client: ClientId, ike_sa: IkeSa) -> tuple[str, ...]:
-    """What logs call it: its id, and the SPIs of its IKE_SA."""
+    """Return a client's searchable numbers in hexadecimal: its ID and the SPIs of its IKE_SA."""
     return (client.hex(), ike_sa.spis.initiator.hex(), ike_sa.spis.responder.hex())
 
 
 def traces_of(client: ClientId, ike_sa: IkeSa) -> bytes:
-    """All of that as it is encoded, for `ClientSearch.leaves_trace_in`."""
+    """Return a client's names and numbers in binary form, for `ClientSearch.leaves_trace_in`."""
     parts = [client, ike_sa.spis.initiator, ike_sa.spis.responder, ike_sa.remote.address.packed]
     parts += [address.packed for address in ike_sa.virtual_addresses]
     parts += [

@@ -115,7 +115,7 @@ class Clients:
         return len(self._parts.replicator.lack)
 
     def nat_of(self, owned: OwnedRecord) -> str:
-        """`ClientStatus.nat` of an own client."""
+        """Return `ClientStatus.nat` for an own client."""
         return self._parts.protection.nat_of(owned)
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
@@ -124,7 +124,7 @@ class Clients:
         self._parts.service_addresses.start(now_ns=now_ns)
 
     def stood_still(self, late_ns: int) -> None:
-        """The event loop stalled for this long, so other gateways get more time to answer."""
+        """Give other gateways more time to answer, because the event loop stalled for `late_ns`."""
         self._parts.adoption.stood_still(late_ns)
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:

@@ -1,7 +1,8 @@
-"""Whether this gateway is to be emptied: its operator wants it, or its IKE daemon stays away.
+"""Tracks whether this gateway must be drained: on the operator's request, or because its IKE daemon is down.
 
-Without its IKE daemon a gateway forwards as before, but nobody answers its clients' rekeys, and it can take
-nobody over. So after a while its clients go to their replicas by plan, while the kernel still serves them.
+Without an IKE daemon the kernel keeps forwarding, but clients' rekeys go unanswered and the gateway cannot
+take clients over. After a grace period its clients are therefore switched over to their replicas, while the
+kernel still serves them.
 """
 
 from __future__ import annotations
@@ -10,17 +11,17 @@ from enum import Enum
 
 
 class DrainReason(Enum):
-    """Why a gateway is emptied."""
+    """Why a gateway is drained."""
 
     OPERATOR = "requested by the operator"
     IKE_DAEMON_MISSING = "the IKE daemon is down"
 
 
 class Drain:
-    """The reasons that hold now. It empties nothing itself.
+    """The current reasons to drain. The clients are moved by `PlannedMoves`.
 
     Args:
-        absence_ns: how long an IKE daemon may be away; 0 for as long as it likes.
+        absence_ns: how long the IKE daemon may be down before the gateway is drained; 0 for no limit.
     """
 
     def __init__(self, *, absence_ns: int) -> None:
@@ -30,18 +31,18 @@ class Drain:
 
     @property
     def reasons(self) -> tuple[DrainReason, ...]:
-        """Why the gateway is to be emptied; none if it is to be used."""
+        """Why the gateway must be drained; empty if it is in service."""
         return tuple(self._reasons)
 
     def drain(self, *, draining: bool) -> None:
-        """The operator says what he wants."""
+        """Record the operator's request to start or stop draining."""
         if draining:
             self._reasons[DrainReason.OPERATOR] = None
         else:
             self._reasons.pop(DrainReason.OPERATOR, None)
 
     def ike_daemon_stopped(self, *, now_ns: int) -> None:
-        """It died, or was not heard of yet."""
+        """Start the grace period: the IKE daemon has died, or has not been seen since the start."""
         if self._absence_ns:
             self._missing_at_ns = now_ns + self._absence_ns
 
@@ -55,5 +56,5 @@ class Drain:
             self._reasons[DrainReason.IKE_DAEMON_MISSING] = None
 
     def next_deadline_ns(self) -> int | None:
-        """When the IKE daemon will count as missing."""
+        """Return when the IKE daemon's grace period ends."""
         return self._missing_at_ns

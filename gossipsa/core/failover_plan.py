@@ -1,4 +1,4 @@
-"""Who would take over which of our clients if this gateway died now. Nothing is touched."""
+"""Predicts which standby would take over each client if a gateway died now. It changes no state."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.status import CopyStatus, Rehearsal
 
 NO_COPY = "no-copy"
-"""Beside the words of `obstacles.py`: nobody has a copy that could be used, or not yet."""
+"""A reason in addition to `IneligibleReason`: no standby has a usable copy."""
 _NO_COPY = f"{NO_COPY}: no live standby has the client's latest state"
 _NOT_CHECKED = IneligibleReason.NOT_CHECKED.because(
     "the standby has not checked whether it could take the client over; its charon may be down or starting"
@@ -24,7 +24,7 @@ _NOT_CHECKED = IneligibleReason.NOT_CHECKED.because(
 
 
 class FailoverPlan:
-    """The order that `AddressPriority` follows, and the copies that count, looked at before it matters."""
+    """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status."""
 
     def __init__(
         self,
@@ -47,27 +47,31 @@ class FailoverPlan:
         """The first live standby, in takeover order, that has checked its copy and accepts the client."""
         able = [holder for holder in owned.takers() if not owned.copies[holder].is_unchecked]
         return next(
-            (holder.gateway for holder in owned.record.replicas if holder in able and self._is_there(holder)),
+            (
+                holder.gateway
+                for holder in owned.record.replicas
+                if holder in able and self._is_live_instance(holder)
+            ),
             None,
         )
 
     def why_unprotected(self, owned: OwnedRecord) -> str:
-        """Why an own client would not fail over now, as `word: particulars`; empty if it would."""
+        """Return why an own client would not fail over now, as `keyword: detail`; empty if it would."""
         if owned.obstacle() is not None:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
         if self.taker(owned) is not None:
             return ""
-        return _NOT_CHECKED if any(map(self._is_there, owned.takers())) else _NO_COPY
+        return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
 
     def copies(self, owned: OwnedRecord) -> tuple[CopyStatus, ...]:
-        """Every copy, and why one could not be used."""
+        """Return the status of each copy of an own client, with the reason if it is unusable."""
         current = owned.acknowledged_by()
         copies = []
         for holder in owned.record.replicas:
             because = owned.refusals.get(holder, "")
-            if not because and not self._is_there(holder):
+            if not because and not self._is_live_instance(holder):
                 because = f"{NO_COPY}: the replica does not answer, or has restarted"
             elif not because and holder not in current:
                 because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
@@ -80,8 +84,10 @@ class FailoverPlan:
         return tuple(copies)
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
-        """The death of this gateway, or of another one as far as the copies here tell. Yields None after each
-        client, and the result last: others may have a turn in between."""
+        """Predict the outcome of a gateway's death. For another gateway, use the copies stored here.
+
+        Yields None after each client, so that other tasks can run, and the result last.
+        """
         if gateway != self._own:
             yield from self._rehearse_by_copies(gateway)
             return
@@ -119,16 +125,16 @@ class FailoverPlan:
         yield _rehearsal(gateway, carried, left, by=self._own)
 
     def _first_of(self, kept: PackedRecord) -> GatewayName | None:
-        """Of other replicas it is not known here whether they could."""
+        """Return the first live replica. Only this gateway's own refusal is known here and considered."""
         for holder in kept.replicas:
             if holder.gateway == self._own:
                 if not kept.obstacle:
                     return self._own
-            elif self._is_there(holder):
+            elif self._is_live_instance(holder):
                 return holder.gateway
         return None
 
-    def _is_there(self, holder: GatewayInstance) -> bool:
+    def _is_live_instance(self, holder: GatewayInstance) -> bool:
         return self._mesh.is_live(holder.gateway) and self._mesh.holder(holder.gateway) == holder
 
 

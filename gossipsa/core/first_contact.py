@@ -1,6 +1,7 @@
-"""What gateways say to each other before they share keys: introductions, notices, trust lists.
+"""Handles the cleartext messages that precede a session: introductions, stranger notices and trust lists.
 
-None of it is sealed. It decides whom we greet and where; who that is shows in the handshake.
+They only decide with whom, and at which endpoint, a handshake is attempted. The handshake authenticates the
+other gateway.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ _UNSEALED = tuple(
 
 
 def is_unsealed(data: bytes) -> bool:
-    """True for what a gateway may say to one that does not know it."""
+    """Return True for the cleartext messages that may be sent without a session."""
     return data[:2] in _UNSEALED
 
 
 class FirstContact:
-    """Follows up on what `Introductions` hears: who was met is greeted, and joined if it was a seed."""
+    """Acts on introductions: repeats a pending handshake, and joins the mesh through seeds that answer."""
 
     def __init__(
         self,
@@ -60,20 +61,20 @@ class FirstContact:
         self._port = port
         self._membership = membership
         self._outbox = outbox
-        # Trust list versions that are waited for before we join, and until when.
+        # For each postponed join: the awaited trust list version, and the deadline.
         self._joins: dict[GatewayName, tuple[int, int]] = {}
 
     def tick(self, *, now_ns: int) -> None:
-        """Introduces us to whom it is time to call."""
+        """Send the introductions that are due."""
         if not self._port.is_silent:
             self._introductions.tick(joined=self._swim.joined, is_live=self._mesh.is_live, now_ns=now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        """When waiting for a trust list ends; calls have deadlines of their own."""
+        """Return when the wait for a trust list ends. `Introductions` has its own deadlines."""
         return min(due_ns for _, due_ns in self._joins.values()) if self._joins else None
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: joins by way of those whose trust list has come, or is late."""
+        """End a run: start the postponed joins whose trust list has arrived, or whose wait has ended."""
         if not self._joins:
             return
         for name, (version, due_ns) in tuple(self._joins.items()):
@@ -82,14 +83,14 @@ class FirstContact:
                 self._membership.join(name, now_ns=now_ns)
 
     def hear(self, data: bytes, source: Endpoint | None, *, now_ns: int) -> None:
-        """Takes in what `is_unsealed`; `source` is None if it came over a stream."""
+        """Handle a message for which `is_unsealed` is true. `source` is None if it came over TCP."""
         try:
             self._hear(data, source, now_ns)
         except IntroductionError as error:
             self._outbox.report("message-refused", detail=f"{error}, {whence(source)}")
 
     def _hear(self, data: bytes, source: Endpoint | None, now_ns: int) -> None:
-        """Raises IntroductionError."""
+        """Dispatch a cleartext message. Raises `IntroductionError` if it is invalid."""
         channel = Channel.STREAM if source is None else Channel.DATAGRAM
         match data[1]:
             case introduction.INTRODUCTION:
@@ -97,14 +98,14 @@ class FirstContact:
                 if heard is not None and heard[0].is_admitted:
                     met, there = heard
                     self._met(met.identity.name, there)
-                    self._greet_again(met.identity.name, there, channel, now_ns)
+                    self._resend_hello(met.identity.name, there, channel, now_ns)
             case introduction.ANSWER:
                 answered = self._introductions.hear_answer(data, source, now_ns=now_ns)
                 if answered is not None:
                     self._met(answered.name, answered.endpoint)
                     if answered.kind is not CallKind.ONCE:
                         self._join_with_trust(answered, channel, now_ns)
-                    self._greet_again(answered.name, answered.endpoint, channel, now_ns)
+                    self._resend_hello(answered.name, answered.endpoint, channel, now_ns)
             case introduction.STRANGER if source is not None:
                 name = self._sessions.greeted(introduction.ephemeral_of_notice(data))
                 if name is not None:
@@ -116,13 +117,16 @@ class FirstContact:
                 raise IntroductionError("this kind of notice is not allowed over TCP")
 
     def _met(self, name: GatewayName, there: Endpoint) -> None:
-        """An identity was shown by whoever is there."""
+        """Record that a gateway's mesh identity was presented from an endpoint, not yet authenticated."""
         self._contacts.introduced(name, there)
         self._swim.readmit(name)
 
     def _join_with_trust(self, answered: Answered, channel: Channel, now_ns: int) -> None:
-        """Joins; whoever has a newer trust list is asked for that first, so that nobody is believed who was
-        revoked while we were away. What it says of its list is not proven, and not waited for long."""
+        """Join through a gateway that answered, but first fetch its trust list if that is newer.
+
+        This avoids trusting a gateway that was revoked while this one was down. The announced version is not
+        authenticated, so the wait is short.
+        """
         version = self._keyring.trust.version
         if answered.trust_version <= version:
             self._membership.join(answered.name, now_ns=now_ns)
@@ -130,7 +134,7 @@ class FirstContact:
             self._joins[answered.name] = (answered.trust_version, now_ns + _TRUST_WAIT_NS)
             self._port.seal(answered.name, OfferTrust(version=version), channel, now_ns=now_ns)
 
-    def _greet_again(self, name: GatewayName, there: Endpoint, channel: Channel, now_ns: int) -> None:
-        """The hello that is under way, if there is one, to where the gateway is, by the way that is open."""
+    def _resend_hello(self, name: GatewayName, there: Endpoint, channel: Channel, now_ns: int) -> None:
+        """Resend a pending handshake hello to the endpoint, and over the channel, that just worked."""
         outgoing = self._sessions.greet_again(name, channel=channel, now_ns=now_ns)
         self._port.emit(outgoing, there, now_ns=now_ns)

@@ -1,7 +1,7 @@
-"""One gateway's core: inputs in, effects out. No IO, no clock, no randomness of its own.
+"""The core of one gateway: inputs in, effects out. It has no IO, clock or randomness of its own.
 
-The driver calls `handle` with everything that happens and performs the effects in order; it calls again, with
-TimerDue, when `next_deadline_ns` is reached. The daemon and the simulator drive this very class.
+A driver, such as the daemon or the simulator, passes every input to `Gateway.handle` and performs the
+returned effects in order. It passes `TimerDue` when `next_deadline_ns` is reached.
 """
 
 from __future__ import annotations
@@ -50,21 +50,22 @@ _DATAGRAMS = frozenset({SendDatagram})
 
 
 class Gateway:
-    """The whole core of one gateway.
+    """The core of one gateway.
 
     Args:
-        boot: 16 random bytes, fresh at every start.
-        random: a seeded source for choices (order of probes, jitter).
-        entropy: returns that many unpredictable bytes, for keys, nonces and cookies.
-        remembered: where members of the mesh were reached by an earlier boot.
-        called_owners: whose clients an earlier boot told to come, before it ended.
-        optional_effects: those of `effects.OPTIONAL_EFFECTS` that the driver handles.
+        boot: the instance ID: 16 random bytes, new at every start.
+        random: a seeded generator for choices such as probe order and jitter.
+        entropy: returns the given number of unpredictable bytes, for keys, nonces and cookies.
+        remembered: members' endpoints, as the previous instance saved them with `RememberMembers`.
+        called_owners: the owners whose clients the previous instance redirected, as it saved them with
+            `RememberCalledOwners`.
+        optional_effects: the members of `effects.OPTIONAL_EFFECTS` that the driver handles.
 
     Attributes:
-        inspection: what an operator may see. It changes nothing.
+        inspection: answers operators' queries, without affecting the gateway.
 
     Raises:
-        ConfigurationError: the settings do not go together.
+        ConfigurationError: the settings are inconsistent.
     """
 
     def __init__(
@@ -187,19 +188,19 @@ class Gateway:
         self._time = SteadyTime()
         self._last_run_ns = 0
         self._clients_due_ns: int | None = None
-        """When something is to be done for clients next, if nothing happens that concerns them. It is found
-        out when somebody asks: most runs follow at once on another one."""
+        """The cached deadline of `Clients`. It is computed on demand, because most runs are followed at once
+        by another."""
         self._finished_ns: int | None = None
-        """When the last run ended that concerned them, if nobody has asked since."""
+        """When the last run that concerned clients ended; None once their deadline has been computed."""
         self._are_clients_due = False
-        """That time has come: stays true until the next tick."""
+        """True from the moment that the deadline of `Clients` passes until the next tick."""
         self._has_joined = False
-        self._chore_due_ns: int | None = None
-        self._is_chore_sought = True
-        self._is_small_talk = False
-        """Whether gateways only asked if others are there, or said that they are: nothing follows from it."""
+        self._housekeeping_due_ns: int | None = None
+        self._is_housekeeping_due_stale = True
+        self._is_probe_only = False
+        """True if the current input involved only SWIM probes, so that the end-of-run work can be skipped."""
         self._is_about_clients = True
-        """Whether this run may concern them: most are about the mesh, and change nothing of it."""
+        """True if this run may concern clients. Most runs concern only the mesh, and change nothing in it."""
 
     def _schedule_housekeeping(self) -> Scheduler:
         """Return the table of the parts that deal with neither SWIM nor clients.
@@ -242,23 +243,27 @@ class Gateway:
         )
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> tuple[Effect, ...]:
-        """Takes one input and returns what is to be done, in order. Never raises for what others sent."""
+        """Handle one input and return the effects, in order. Invalid network data never raises."""
         return self.handle_all((event,), now_ns=now_ns)
 
     def handle_all(self, events: Iterable[inputs.Input], *, now_ns: int) -> tuple[Effect, ...]:
-        """The same for several that have come by now, in one run: what a run costs is paid once."""
+        """Handle several waiting inputs in one run, so that the end-of-run work is done only once."""
         now_ns = self._last_run_ns = self._time.read(now_ns)
         self._keyring.calendar.advance(now_ns)
         self._is_about_clients = self._clients_due_ns is not None and now_ns >= self._clients_due_ns
         self._are_clients_due |= self._is_about_clients
-        is_small_talk = True
+        is_probe_only = True
         for event in events:
-            self._is_small_talk = False
+            self._is_probe_only = False
             self._dispatch(event, now_ns)
-            is_small_talk &= self._is_small_talk
-        if self._is_about_clients or self._membership.has_news or not (is_small_talk and self._sent_only()):
+            is_probe_only &= self._is_probe_only
+        if (
+            self._is_about_clients
+            or self._membership.has_news
+            or not (is_probe_only and self._sent_only_udp())
+        ):
             self._finish(now_ns)
-            self._is_chore_sought = True
+            self._is_housekeeping_due_stale = True
         effects, self._outbox.effects = self._outbox.effects, []
         for effect in effects:
             if isinstance(effect, Report):
@@ -267,13 +272,15 @@ class Gateway:
         return tuple(effects)
 
     def next_deadline_ns(self) -> int | None:
-        """When TimerDue must come, at the latest; may lie in the past. None before Started."""
+        """Return when `TimerDue` must be passed next, which may be in the past. None before `Started`."""
         if not self._clients.has_started:
             return None
-        if self._is_chore_sought:
-            self._chore_due_ns = self._next_chore_ns()
-            self._is_chore_sought = False
-        due_ns = earliest(self._swim.next_deadline_ns(), self._next_for_clients_ns(), self._chore_due_ns)
+        if self._is_housekeeping_due_stale:
+            self._housekeeping_due_ns = self._next_housekeeping_ns()
+            self._is_housekeeping_due_stale = False
+        due_ns = earliest(
+            self._swim.next_deadline_ns(), self._next_for_clients_ns(), self._housekeeping_due_ns
+        )
         return None if due_ns is None else self._time.on_clock(due_ns)
 
     def _next_for_clients_ns(self) -> int | None:
@@ -282,7 +289,7 @@ class Gateway:
             self._finished_ns = None
         return self._clients_due_ns
 
-    def _next_chore_ns(self) -> int | None:
+    def _next_housekeeping_ns(self) -> int | None:
         """Return the next deadline of housekeeping. Placement may be a whole interval late."""
         return earliest(
             self._housekeeping.next_deadline_ns(now_ns=self._last_run_ns),
@@ -291,25 +298,25 @@ class Gateway:
 
     @property
     def short_of_copies(self) -> int:
-        """How many of our clients have fewer acknowledged copies than they should have."""
+        """How many own clients have fewer acknowledged copies than they should have."""
         return self._clients.short_of_copies
 
     @property
     def is_goodbye_heard(self) -> bool:
-        """True once others have confirmed that we leave."""
+        """True once other gateways have acknowledged that this gateway is leaving the mesh."""
         return self._swim.is_goodbye_heard
 
     def status(self, *, now_ns: int, with_clients: bool = True) -> GatewayStatus:
-        """What an operator may see. Listing the clients takes as long as there are clients."""
+        """Return the gateway's status. With `with_clients`, the time taken grows with their number."""
         now_ns = self._time.read(now_ns)
         return self.inspection.status(counts=self._counts, with_clients=with_clients, now_ns=now_ns)
 
     def client_statuses(self) -> tuple[ClientStatus, ...]:
-        """The clients of `status` alone."""
+        """Return only the clients of `status`."""
         return self.inspection.client_statuses()
 
     def each_client_status(self) -> Iterator[ClientStatus]:
-        """The same, one after the other: the core may go on in between."""
+        """Yield the status of each client. The core may handle inputs during the iteration."""
         return self.inspection.each_client_status()
 
     # Inputs
@@ -338,14 +345,14 @@ class Gateway:
                 self._renewed.take(identities, sender=None, now_ns=now_ns)
             case inputs.DrainRequested(draining=draining):
                 self._drain_state.drain(draining=draining)
-                self._empty_or_use(now_ns)
+                self._apply_drain_state(now_ns)
             case inputs.IkeDaemonStopped():
                 self._clients.handle(event, now_ns=now_ns)
                 self._drain_state.ike_daemon_stopped(now_ns=now_ns)
             case inputs.IkeDaemonStarted():
                 self._clients.handle(event, now_ns=now_ns)
                 self._drain_state.ike_daemon_started()
-                self._empty_or_use(now_ns)
+                self._apply_drain_state(now_ns)
             case inputs.AddressesFound(addresses=addresses):
                 if self._own_metadata.serve_at(addresses):
                     self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
@@ -373,8 +380,12 @@ class Gateway:
         self._first_contact.tick(now_ns=now_ns)
 
     def _tick(self, now_ns: int) -> None:
-        has_chores = self._is_chore_sought or self._chore_due_ns is None or now_ns >= self._chore_due_ns
-        if has_chores:
+        needs_housekeeping = (
+            self._is_housekeeping_due_stale
+            or self._housekeeping_due_ns is None
+            or now_ns >= self._housekeeping_due_ns
+        )
+        if needs_housekeeping:
             self._housekeeping.run(Step.TIMER, now_ns=now_ns)
         due_ns = self._next_for_clients_ns()
         self._membership.take(self._swim.handle_tick(now_ns=now_ns), now_ns=now_ns)
@@ -382,18 +393,18 @@ class Gateway:
             self._is_about_clients = True
             self._are_clients_due = False
             self._clients.tick(now_ns=now_ns)
-        if has_chores:
+        if needs_housekeeping:
             self._housekeeping.run(Step.AFTER_TIMERS, now_ns=now_ns)
         if self._placement_due_ns is not None and now_ns >= self._placement_due_ns:
             self._is_about_clients = True
             self._placement_due_ns = now_ns + _PLACEMENT_INTERVAL_NS
             self._clients.tell_addresses(now_ns=now_ns)
             self._housekeeping.run(Step.EVERY_SECOND, now_ns=now_ns)
-        self._is_small_talk = not has_chores
+        self._is_probe_only = not needs_housekeeping
 
     def _drain_if_due(self, *, now_ns: int) -> None:
         self._drain_state.tick(now_ns=now_ns)
-        self._empty_or_use(now_ns)
+        self._apply_drain_state(now_ns)
 
     def _advertise_load(self, *, now_ns: int) -> None:
         if self._own_metadata.count(len(self._clients), live=self._swim.live_count):
@@ -408,9 +419,9 @@ class Gateway:
         return self._swim.members.values()
 
     def _hear(self, data: bytes, source: Endpoint | None, now_ns: int) -> None:
-        """Takes in what came from the network; `source` is None if it came over a stream."""
+        """Handle data from the mesh port. `source` is None if it came over TCP."""
         if self._port.is_silent:
-            # It is for the host that has our name now.
+            # The data is meant for the host that now has this gateway's name.
             return
         if is_unsealed(data):
             self._first_contact.hear(data, source, now_ns=now_ns)
@@ -424,7 +435,7 @@ class Gateway:
         match message:
             case Gossip():
                 self._membership.hear(sender, message, now_ns=now_ns)
-                self._is_small_talk = not message.packet.updates
+                self._is_probe_only = not message.packet.updates
             case OfferTrust():
                 self._trust.hear_offer(sender.gateway, message, now_ns=now_ns)
             case PassTrust(trust_list=data):
@@ -437,8 +448,8 @@ class Gateway:
                 self._is_about_clients = True
                 self._clients.hear(sender, message, now_ns=now_ns)
 
-    def _empty_or_use(self, now_ns: int) -> None:
-        """Tells the mesh, and has clients moved, once there is a reason to empty us, or none left."""
+    def _apply_drain_state(self, now_ns: int) -> None:
+        """Start or stop draining if the reasons have changed, and announce that to the mesh."""
         reasons = self._drain_state.reasons
         if self._own_metadata.drain(draining=bool(reasons)):
             self._outbox.report(
@@ -449,8 +460,9 @@ class Gateway:
 
     # The end of a run
 
-    def _sent_only(self) -> bool:
-        """What goes over a stream may be a greeting, and be followed by introductions."""
+    def _sent_only_udp(self) -> bool:
+        """Return True if the run only sent UDP packets. A TCP frame may be a hello, which causes
+        introductions."""
         return set(map(type, self._outbox.effects)) <= _DATAGRAMS
 
     def _finish(self, now_ns: int) -> None:

@@ -1,6 +1,6 @@
-"""What was reported lately: the latest events of this gateway, and the latest of each client.
+"""The recent events of this gateway, and of each client, for `gossipsa events` and `explain`.
 
-Bounded in both: an operator asks what happened just now, and to whom. The events file has everything.
+Both are bounded. The event log has the complete history.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ CLIENTS_MAX = 16_384
 _EVENTS_A_CLIENT_MAX = 16
 
 _BEGINNINGS = frozenset({"client-connected", "client-activated"})
-"""From the last one of these on a client has been served here."""
+"""The events that mark when this gateway began to serve a client."""
 
 
 class _Entry(msgspec.Struct, frozen=True, gc=False):
@@ -31,15 +31,15 @@ class _Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class _Past(msgspec.Struct, gc=False):
-    """What is remembered of one client."""
+    """The names and recent events of one client."""
 
     names: tuple[str, ...]
-    """Its identity comes first."""
+    """The client's identity comes first."""
     entries: tuple[_Entry, ...] = ()
 
 
 class History:
-    """Remembers reports. Times are of the core's clock.
+    """Stores recent events. Times use the core's clock.
 
     Args:
         own: the name of this gateway.
@@ -50,17 +50,17 @@ class History:
         self._number = 0
         self._events: deque[_Entry] = deque(maxlen=EVENTS_MAX)
         self._clients: OrderedDict[ClientId, _Past] = OrderedDict()
-        """Whom something happened to last comes last."""
+        """Ordered by each client's latest event, oldest first."""
 
     def __contains__(self, client: object) -> bool:
         return client in self._clients
 
     def note(self, report: Report, *, takeover: str, names: tuple[str, ...], now_ns: int) -> None:
-        """Something was reported.
+        """Record an event.
 
         Args:
-            takeover: to which takeover it belongs, if to any.
-            names: of the client that it is about, if they are known.
+            takeover: the ID of the takeover that the event belongs to; empty for none.
+            names: the names of the event's client, if they are known.
         """
         self._number += 1
         entry = _Entry(self._number, now_ns, report, takeover)
@@ -75,33 +75,36 @@ class History:
             self._clients.popitem(last=False)
 
     def names_of(self, client: ClientId) -> tuple[str, ...]:
-        """Identity, virtual addresses and address of a client to which something happened."""
+        """Return the identity, virtual IPs and outer address recorded for a client."""
         past = self._clients.get(client)
         return past.names if past is not None else ()
 
     def clients(self) -> tuple[ClientId, ...]:
-        """All to whom something happened that is remembered, the latest last."""
+        """Return the clients that have recorded events, the most recently affected last."""
         return tuple(self._clients)
 
     def of_client(self, client: ClientId, *, now_ns: int) -> tuple[Happening, ...]:
-        """What happened to a client, the oldest first."""
+        """Return a client's events, oldest first."""
         past = self._clients.get(client)
         return tuple(self._tell(entry, now_ns) for entry in past.entries) if past is not None else ()
 
     def takeover_of(self, client: ClientId) -> str:
-        """The takeover to which the last thing belongs that happened to a client."""
+        """Return the ID of the takeover that a client's latest event belongs to; empty for none."""
         past = self._clients.get(client)
         return past.entries[-1].takeover if past is not None and past.entries else ""
 
     def served_since_ns(self, client: ClientId) -> int | None:
-        """When a client that is served here came; None if that is forgotten."""
+        """Return when this gateway began to serve a client; None if that event is no longer stored."""
         past = self._clients.get(client)
         if past is None:
             return None
         return next((e.at_ns for e in reversed(past.entries) if e.report.event in _BEGINNINGS), None)
 
     def since(self, number: int, *, now_ns: int, most: int = EVENTS_MAX) -> Iterator[Happening]:
-        """The latest events after one that is known, the oldest first. `number` may be of an earlier boot."""
+        """Yield the latest events after event `number`, oldest first.
+
+        A number that this instance has not reached comes from an earlier instance, and counts as 0.
+        """
         if number > self._number:
             number = 0
         new = min(self._number - number, len(self._events), most)

@@ -50,17 +50,17 @@ class InputRouter:
             case inputs.IkeReceived():
                 self._ike_received(event, now_ns)
             case PinholeKeepaliveReceived():
-                self._knocked(event, now_ns)
+                self._keepalive_received(event, now_ns)
             case HeardOfTicket(datagram=datagram):
                 brought = parts.tickets.handle(event, now_ns=now_ns)
                 if brought is not None:
                     parts.eligibility.kept((brought,))
                 if parts.store.of_ike_sa(datagram.about.spis) is not None:
                     # Any datagram from a client agent also opens a NAT pinhole.
-                    knocked = PinholeKeepaliveReceived(
+                    keepalive = PinholeKeepaliveReceived(
                         source=event.source, destination=event.destination, knock=datagram.about
                     )
-                    self._knocked(knocked, now_ns)
+                    self._keepalive_received(keepalive, now_ns)
             case inputs.IkeProbeAnswered(gateway=gateway, address=address):
                 parts.service_addresses.ike_answered(gateway, address, now_ns=now_ns)
                 parts.coordinator.ike_answered(gateway, address, now_ns=now_ns)
@@ -69,7 +69,7 @@ class InputRouter:
             case inputs.ClientActivated(client=client, epoch=epoch):
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
                 parts.reclaim.activated(client, now_ns=now_ns)
-                self._has_from_record(client, now_ns)
+                self._imported_from_record(client, now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
@@ -79,7 +79,7 @@ class InputRouter:
             case inputs.ClientRestored(client=client):
                 # mark: client-restored
                 parts.outbox.report("client-restored", client=client)
-                self._has_from_record(client, now_ns)
+                self._imported_from_record(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
                 parts.adoption.lost(client, epoch, is_here=True)
@@ -141,14 +141,14 @@ class InputRouter:
             case _:
                 raise AssertionError(f"no such input: {type(event).__name__}")
 
-    def _knocked(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
+    def _keepalive_received(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
         parts = self._parts
         client = parts.pinholes.hear(event, now_ns=now_ns)
         if client is not None:
             parts.takeovers.door_opened(client, event.source, now_ns=now_ns)
 
-    def _has_from_record(self, client: ClientId, now_ns: int) -> None:
-        """The IKE daemon was given a client from its record: track its message IDs and rekey it."""
+    def _imported_from_record(self, client: ClientId, now_ns: int) -> None:
+        """Track message IDs and rekey, now that the IKE daemon has imported a client from its record."""
         parts = self._parts
         case = parts.cases.ours(client)
         if case is not None:

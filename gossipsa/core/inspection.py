@@ -1,4 +1,4 @@
-"""What an operator may see of a running core. It changes nothing."""
+"""Answers operators' queries about a running core, without affecting its behaviour."""
 
 from __future__ import annotations
 
@@ -54,8 +54,8 @@ _FOUND_BY_OWNER = tuple(
 )
 
 _Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str]
-"""All that a client's status follows from: version of its record, role, acknowledged copies, why it is
-unprotected (None for a copy), who refuses it, and what its NAT does."""
+"""The cache key of a client's status: record version, role, acknowledged copies, why the client is
+unprotected (None for a copy), refusals by replicas, and NAT state."""
 
 
 class Inspection:
@@ -84,7 +84,7 @@ class Inspection:
         self._store = store
         self._clients = clients
         self._described: dict[ClientId, tuple[_Aspect, ClientStatus]] = {}
-        """What was said of clients last, and of what: whoever watches asks often, and little has changed."""
+        """The cached status of clients. Monitoring asks often, and little changes between two queries."""
         self._history = History(me.gateway)
         self._takeovers = TakeoverHistory(me.gateway)
         self._rehearsal: Rehearsal | None = None
@@ -99,33 +99,33 @@ class Inspection:
 
     @property
     def name(self) -> GatewayName:
-        """Of this gateway."""
+        """The name of this gateway."""
         return self._me.gateway
 
     @property
     def boot(self) -> str:
-        """In hexadecimal."""
+        """This gateway's instance ID, in hexadecimal."""
         return self._me.boot.hex()
 
     def knows(self, gateway: GatewayName) -> bool:
-        """True for this gateway and for every other one that is, or was, part of the mesh."""
+        """Return True for this gateway, and for any current or former member of the mesh."""
         return gateway == self._me.gateway or self._swim.member(gateway) is not None
 
     def live_peers(self) -> tuple[tuple[GatewayName, bool], ...]:
-        """The other gateways that live, the nearest first, and whether their releases answer questions."""
+        """Return the other live gateways, nearest first, each with whether it supports `AskGateway`."""
         names = sorted(self._mesh.live(), key=self._mesh.round_trip_ns)
         return tuple((name, self._mesh.level(name) >= AskGateway.NEW_AT) for name in names)
 
     def serves_clients(self, name: GatewayName) -> bool:
-        """False for a member without an IKE daemon: it only looks on, and has nothing to tell."""
+        """Return False for a member without an IKE daemon, such as an observer."""
         return bool(self._mesh.ike_addresses(name))
 
     def note(self, report: Report, *, now_ns: int) -> None:
-        """Something is reported."""
+        """Record an event in the history."""
         client = report.client
         names: tuple[str, ...] = ()
         if client is not None and not self._history.names_of(client):
-            # Only of own clients: records of others are packed, and there may be many at one time.
+            # Look up names only for own clients: copies are packed, and many may have events at once.
             owned = self._replicator.get(client)
             names = names_of(owned.record.state.ike_sa) if owned is not None else ()
         takeover = self._takeover_of(report)
@@ -134,28 +134,28 @@ class Inspection:
 
     @property
     def rehearsal(self) -> Rehearsal | None:
-        """The latest of this gateway's own death, for the status; None before the first."""
+        """The latest rehearsal of this gateway's own death; None before the first."""
         return self._rehearsal
 
     def keep_rehearsal(self, rehearsal: Rehearsal) -> None:
-        """Has the status tell of it."""
+        """Store a rehearsal for the status."""
         self._rehearsal = rehearsal
 
     def was_given_by(self, client: ClientId, gateway: GatewayName) -> bool:
-        """True for a client that is served here, and came from that gateway."""
+        """Return True if this gateway owns the client, and `gateway` was its previous owner."""
         owned = self._replicator.get(client)
         return owned is not None and owned.record.former_owners[:1] == (gateway,)
 
     def events(self, *, since: int, most: int, now_ns: int) -> tuple[Happening, ...]:
-        """The latest events after one that is known, the oldest first."""
+        """Return at most `most` of the latest events after event number `since`, oldest first."""
         return tuple(self._history.since(since, most=most, now_ns=now_ns))
 
     def takeovers(self, *, now_ns: int) -> tuple[TakeoverAccount, ...]:
-        """The latest takeovers, client by client, as far as this gateway took part; the oldest first."""
+        """Return this gateway's part in the latest takeovers, client by client, oldest first."""
         return self._takeovers.accounts(now_ns=now_ns)
 
     def unserved(self) -> Iterator[Unserved | None]:
-        """The clients of dead gateways that nobody serves yet: see `find_unserved`."""
+        """Find the clients of dead gateways that have no new owner yet: see `find_unserved`."""
         return find_unserved(
             self._clients.takeover_states(), own=self._me.gateway, mesh=self._mesh, store=self._store
         )
@@ -177,8 +177,10 @@ class Inspection:
         return iter((rehearsal,))
 
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
-        """All that is known here of the clients that go by a name (see `ClientSearch`), the own ones first,
-        and those that are gone last. Yields None for each other client: others may have a turn in between."""
+        """Explain each client that matches a `ClientSearch`: own clients, then copies, then past clients.
+
+        Yields None for each client that does not match, so that other tasks can run.
+        """
         search = ClientSearch(text)
         for client in self._replicator.clients():
             owned = self._replicator.get(client)
@@ -204,7 +206,7 @@ class Inspection:
             yield self._explain(client, names, now_ns) if is_it else None
 
     def status(self, *, counts: Mapping[str, int], with_clients: bool, now_ns: int) -> GatewayStatus:
-        """The whole status, or all but the list of clients. `counts` are those of the reports."""
+        """Return the gateway's status, with or without the client list. `counts` are the event counts."""
         if self._rehearsal is not None and len(self._replicator) <= _REHEARSED_ON_DEMAND_MAX:
             *_, self._rehearsal = self.rehearse(self.name)
         lack = self._replicator.lack
@@ -234,7 +236,7 @@ class Inspection:
         )
 
     def _unprotected(self) -> dict[str, int]:
-        """`GatewayStatus.immovable`."""
+        """Count the unprotected clients by reason, for `GatewayStatus.immovable`."""
         counts = Counter(
             {obstacle.value: count for obstacle, count in self._replicator.immovable.counts.items()}
         )
@@ -243,11 +245,11 @@ class Inspection:
         return dict(sorted(counts.items()))
 
     def client_statuses(self) -> tuple[ClientStatus, ...]:
-        """Of our own clients, then of others'."""
+        """Return the status of own clients, then of copies."""
         return tuple(self.each_client_status())
 
     def each_client_status(self) -> Iterator[ClientStatus]:
-        """The same, one after the other: the core may go on in between. Who goes meanwhile is left out."""
+        """Yield `client_statuses` lazily. The core may run meanwhile; clients that vanish are skipped."""
         own = self._replicator.clients()
         for client in (*own, *self._store.clients()):
             status = self._client_status(client)
@@ -268,7 +270,10 @@ class Inspection:
         )
 
     def _takeover_of(self, report: Report) -> str:
-        """To which takeover something belongs: all gateways call it the same, without a word about it."""
+        """Return the ID of the takeover that an event belongs to; empty for none.
+
+        The ID is derived from the failed gateway's membership entry, so all gateways agree on it.
+        """
         name = report.gateway
         key = self._swim.claim_about(name) if name is not None else None
         if key is None:
@@ -276,7 +281,7 @@ class Inspection:
         incarnation, boot, state = key
         if state in (MemberState.SUSPECT, MemberState.FAILED):
             return f"{name}-{boot[:4].hex()}-{incarnation}"
-        # It is back, and the takeovers that have begun go on.
+        # The gateway is alive again, but takeovers that have begun continue under their ID.
         begun = self._history.takeover_of(report.client) if report.client is not None else ""
         return begun if begun.startswith(f"{name}-") else ""
 

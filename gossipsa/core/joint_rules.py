@@ -1,6 +1,6 @@
-"""What must follow from how a case stands, whatever led there: no event has to remember it.
+"""The joint rules: invariants on a client's state that hold whichever event changed it.
 
-The rules are looked at when a run of the core ends, for every client of which something has changed.
+They are applied at the end of each run to every client that changed, so no event handler has to repeat them.
 
     J1  An owned client that this gateway no longer serves is released as soon as a replica has a copy.
     J2  A raised ceiling is used as soon as every replica has acknowledged it.
@@ -10,7 +10,7 @@ The rules are looked at when a run of the core ends, for every client of which s
     J6  Former owners and replicas of a client are notified of each new epoch that this gateway starts.
     J7  An owned client of a service address is served only at the gateway that holds the address.
     J8  A client is rekeyed when one of its keys has no lanes left to grant to a replica.
-    J9  A case is closed when it has no pending work.
+    J9  A `ClientContext` is closed when it has no pending work.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from gossipsa.identifiers import ClientId, GatewayInstance
 
 
 class JointRules(FailoverComponent):
-    """In three parts, as each leads to work that is done later in the same run."""
+    """Applies the joint rules, in three phases, because each phase creates work for later in the run."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class JointRules(FailoverComponent):
         self._rekeys = rekeys
 
     def before_slots(self, *, now_ns: int) -> None:
-        """Before further clients are installed or offered."""
+        """Apply J1 to J4 and J9, before more clients are installed or offered."""
         for client in self._replicator.index.take_came():
             if (ours := self._contexts.ours(client)) is not None:
                 self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
@@ -69,7 +69,7 @@ class JointRules(FailoverComponent):
             self._contexts.close_if_over(case)  # J9
 
     def before_copies(self, *, now_ns: int) -> None:
-        """Before replicas are told what is new."""
+        """Apply J5 to J7, before changed records are sent to the replicas."""
         for case in self._contexts.changed():
             if (twin := case.take_twin()) is not None:  # J5
                 self._end_twin(twin, now_ns)
@@ -83,7 +83,7 @@ class JointRules(FailoverComponent):
                     self._adoption.lost(client, ours.record.epoch)
 
     def after_copies(self, *, now_ns: int) -> None:
-        """When it is known which lanes they got."""
+        """Apply J8, once it is known which lanes the replicas were granted."""
         for client in self._replicator.take_short_of_lanes():
             if (ours := self._contexts.ours(client)) is not None and not ours.is_contested:  # J8
                 self._rekeys.schedule(client, now_ns=now_ns)
@@ -98,6 +98,6 @@ class JointRules(FailoverComponent):
             )
 
     def _is_of_copy(self, client: ClientId, claims: OthersClaims) -> bool:
-        """Claims say nothing of the record of a later owner."""
+        """Return True if the claims are for the stored copy's epoch, and not for an earlier owner's."""
         kept = self._store.peek(client)
         return kept is not None and kept.epoch == claims.epoch

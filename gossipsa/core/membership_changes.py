@@ -1,7 +1,4 @@
-"""What changes of the membership mean to replication and takeover.
-
-All that Swim has to say passes here: its packets go out, its news go to whom they concern.
-"""
+"""Connects SWIM to the rest of the core: sends its packets, and passes its events to the other parts."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ from gossipsa.wire.sessions import Channel
 
 
 class MembershipChanges:
-    """Passes on who joined, failed, left, restarted or is half dead; ends our part if our name is lost."""
+    """Reports and distributes membership changes. Withdraws from the mesh if another host takes our name."""
 
     def __init__(
         self,
@@ -42,12 +39,12 @@ class MembershipChanges:
         self._clients = clients
         self._outbox = outbox
         self.has_news = False
-        """Whether anything was passed on that may concern clients; whoever looks after them resets it."""
+        """True after a membership event that may concern clients. `Gateway` resets it at the end of a run."""
         self._came: list[GatewayName] = []
-        """Who is alive since the last look at our partners."""
+        """The gateways that became alive since `ReplicaSet` was last notified."""
 
     def hear(self, sender: GatewayInstance, message: Gossip, *, now_ns: int) -> None:
-        """Gossip of a gateway, which speaks for its present boot only."""
+        """Pass a gossip packet to SWIM, unless its instance ID differs from the authenticated sender's."""
         if message.packet.boot != sender.boot:
             self._outbox.report(
                 "message-refused",
@@ -58,13 +55,13 @@ class MembershipChanges:
         self.take(self._swim.handle(sender.gateway, message.packet, now_ns=now_ns), now_ns=now_ns)
 
     def join(self, seed: GatewayName, *, now_ns: int) -> None:
-        """Asks a gateway that has shown its identity for the members that it knows."""
+        """Join the mesh through a gateway that has introduced itself, unless it is already a live member."""
         if self._mesh.is_live(seed):
             return
         self.take(self._swim.join((seed,), now_ns=now_ns), now_ns=now_ns)
 
     def expel_dropped(self, *, now_ns: int) -> None:
-        """Whom the trust list, or the calendar, does not let count any more."""
+        """Expel the members whose mesh identity is no longer trusted or has expired."""
         for name, refusal in self._trust.take_dropped():
             self._outbox.report("gateway-expelled", gateway=name, detail=refusal.value)
             self._port.show_trust(name)
@@ -72,7 +69,7 @@ class MembershipChanges:
             self.take(self._swim.expel(name, now_ns=now_ns), now_ns=now_ns)
 
     def take(self, outputs: Outputs, *, now_ns: int) -> None:
-        """Does what the membership protocol wants done, in order."""
+        """Process SWIM's outputs in order: send its packets and distribute its events."""
         for output in outputs:
             if isinstance(output, swim_events.Send):
                 channel = Channel.STREAM if output.bulk else Channel.DATAGRAM
@@ -80,21 +77,21 @@ class MembershipChanges:
             else:
                 self.has_news = True
                 self._replica_set.members_changed()
-                self._take_news(output, now_ns)
+                self._handle_event(output, now_ns)
         if self._came:
-            # Whoever joins hears of everybody at once: places are chosen once for all of them.
+            # A joining gateway learns of all members at once, so choose replicas once for all of them.
             came, self._came = self._came, []
             self._replica_set.look_at(*came)
         if self._swim.name_lost and not self._port.is_silent:
-            self._fall_silent(now_ns)
+            self._withdraw_from_mesh(now_ns)
 
-    def _take_news(self, news: swim_events.Event, now_ns: int) -> None:
+    def _handle_event(self, news: swim_events.Event, now_ns: int) -> None:
         match news:
             case swim_events.MemberJoined(name=name):
                 self._outbox.report("gateway-alive", gateway=name)
                 self._gateway_alive(name, now_ns)
                 if self._swim.joined:
-                    # Before that it is we who join, and those whom we join by have told us of their list.
+                    # While this gateway itself is joining, its seeds have already announced their lists.
                     self._trust.gateway_joined(name, live=self._swim.live_count)
                 self._clients.gateway_joined(name, live=self._swim.live_count)
             case swim_events.MemberRefuted(name=name):
@@ -168,9 +165,11 @@ class MembershipChanges:
         self._clients.drop_kept(now_ns=now_ns)
         self._clients.gateway_left(name, now_ns=now_ns)
 
-    def _fall_silent(self, now_ns: int) -> None:
-        """A newer host has our name: from now on nothing is said in it, and others' clients are not ours to
-        take. Our own stay served, by what is here."""
+    def _withdraw_from_mesh(self, now_ns: int) -> None:
+        """Stop using the mesh and drop all copies, because a newer host has this gateway's name.
+
+        This gateway's own clients stay served.
+        """
         self._clients.drop_kept(now_ns=now_ns)
         for name in self._swim.members:
             self._clients.gateway_lost(name, now_ns=now_ns)

@@ -22,7 +22,7 @@ COURSES_MAX = 8_192
 """How many clients' timelines are kept across all takeovers. This many fit into one answer."""
 NAMED_MAX = 64
 MOVING, SILENT = "moving", "silent"
-"""Reasons besides those of `obstacles.py`: the client is being taken over, or ignored the redirect."""
+"""Reasons in addition to `IneligibleReason`: the client is being taken over, or ignored the redirect."""
 _MOMENTS_MAX = 32
 _ID_DIGITS = 12
 _VERDICTS = frozenset({"gateway-failed", "takeover-begun", "takeover-vetoed"})

@@ -138,7 +138,10 @@ def schedule_parts(p: Parts) -> Scheduler:
         # Notices to other gateways and to the IKE daemon.
         Entry(
             p.address_book,
-            {Step.EVERY_SECOND: p.address_book.tell, Step.SEND: lambda *, now_ns: p.address_book.finish()},
+            {
+                Step.EVERY_SECOND: p.address_book.tell,
+                Step.SEND: lambda *, now_ns: p.address_book.finish(),  # noqa: PLW0108
+            },
             {
                 Membership.ALIVE: lambda m: p.address_book.gateway_alive(m.name),
                 Membership.RESTARTED: lambda m: p.address_book.gateway_restarted(m.name),

@@ -1,4 +1,4 @@
-"""The gateways that records go to and come from: chosen, watched, and streams kept open to them."""
+"""Chooses this gateway's replicas, watches the owners that it stands by for, and keeps TCP open to both."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import plural
 
-_ASKED_SOON = 8
+_PRECONNECTED_MAX = 8
 _INTERVAL_NS = 100_000_000
-"""Times the live members: to look at all of them costs the more the more there are."""
+"""The time between routine placements, per live member: a placement costs more in a larger mesh."""
 _DISTANCES_NS = 10_000_000_000
-"""So long distances count as they were, if nothing else is new."""
+"""The minimum time between routine placements, which pick up changed round-trip times."""
 _NEWS_INTERVAL_NS = 10_000_000
-"""The same, if anything is new of any of them."""
+"""Replaces `_INTERVAL_NS` when a member has changed."""
 
 
 class ReplicaSet:
-    """Chooses replicas as the mesh changes, and prepares for the day on which an owner dies.
+    """Chooses replicas as the mesh changes, and prepares for the failure of the owners of stored copies.
 
     Args:
         copies: how many replicas a record should have.
-        awaited: gateways whose clients would come here with their own records.
+        awaited: returns the gateways whose clients would fail over to this one with tickets.
     """
 
     def __init__(
@@ -65,8 +65,10 @@ class ReplicaSet:
         self._chosen_ns = 0
 
     def look_at(self, *names: GatewayName) -> None:
-        """Something is new of gateways: places our records anew at once if that matters to a copy of ours,
-        and when it is time otherwise. Of a large mesh there is always something new.
+        """React to a change in these gateways.
+
+        Replicas are chosen again at once if some are missing or one of these gateways holds our copies.
+        Otherwise that waits for `choose_in_turn`, because in a large mesh some member is always changing.
         """
         if len(self._replicas) < self._copies or any(map(self._replicator.has_copies_at, names)):
             self.choose()
@@ -74,7 +76,7 @@ class ReplicaSet:
             self._is_due = True
 
     def choose_in_turn(self, *, now_ns: int) -> None:
-        """Called about each second: places by what was new since, and now and then by new distances."""
+        """Choose replicas again if the interval has passed. Called about once a second."""
         live = self._swim.live_count
         wait_ns = live * _NEWS_INTERVAL_NS if self._is_due else max(_DISTANCES_NS, live * _INTERVAL_NS)
         if now_ns >= self._chosen_ns + wait_ns:
@@ -82,7 +84,7 @@ class ReplicaSet:
             self.choose()
 
     def choose(self) -> None:
-        """Places our records by what is known of the mesh now."""
+        """Choose the replicas of all shards from the current membership."""
         self._is_due = False
         if self._port.is_silent:
             self._replicator.place(NOWHERE, alive=())
@@ -105,11 +107,12 @@ class ReplicaSet:
             )
 
     def members_changed(self) -> None:
-        """Somebody came, went, or moved to another endpoint."""
+        """Note that a member joined, left or changed its endpoint."""
         self._members_changed = True
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: owners are watched closely, streams are there when they are needed."""
+        """End a run: have SWIM probe the owners frequently, and open TCP connections before they are
+        needed."""
         awaited = self._awaited()
         owners = tuple(dict.fromkeys((*self._store.owners(), *awaited)))
         if owners != self._watched:
@@ -119,9 +122,10 @@ class ReplicaSet:
         if self._members_changed or partners != self._connected:
             self._members_changed, self._connected = False, partners
             if awaited:
-                # Whoever brings its own record waits in silence while other gateways are asked for it.
+                # A client with a ticket has no traffic while other gateways are consulted about it, so
+                # connect to the nearest ones in advance.
                 others = (name for name in self._mesh.live() if name != self._swim.name)
                 nearest = sorted(others, key=self._mesh.round_trip_ns)
-                partners = (*partners, *nearest[:_ASKED_SOON])
+                partners = (*partners, *nearest[:_PRECONNECTED_MAX])
             self._contacts.open_streams(partners, endpoint_of=self._port.endpoint_of, outbox=self._outbox)
             self._contacts.members_changed(now_ns=now_ns)

@@ -1,20 +1,20 @@
-"""Time that never goes back, out of a clock that should not and might.
+"""A monotonic time, derived from a clock that might step backwards.
 
-Deadlines lie in the future by hours if a clock goes back by hours, and the core would do nothing until then.
+If the clock stepped back by hours, all deadlines would be hours away, and the core would do nothing.
 """
 
 from __future__ import annotations
 
 
 class SteadyTime:
-    """Counts on from where it was when the clock goes back. A jump forward is believed."""
+    """Continues from the last value when the clock steps back. A step forward is accepted."""
 
     def __init__(self) -> None:
         self._offset_ns = 0
         self._latest_ns: int | None = None
 
     def read(self, clock_ns: int) -> int:
-        """Steady time at a reading of the clock, the newest one."""
+        """Convert the latest clock reading to steady time."""
         steady_ns = clock_ns + self._offset_ns
         if self._latest_ns is not None and steady_ns < self._latest_ns:
             self._offset_ns += self._latest_ns - steady_ns
@@ -23,5 +23,5 @@ class SteadyTime:
         return steady_ns
 
     def on_clock(self, steady_ns: int) -> int:
-        """What the clock shows at a moment of steady time."""
+        """Convert steady time to the driver's clock."""
         return steady_ns - self._offset_ns

@@ -1,7 +1,7 @@
-"""Deadlines: the earliest of several, and those of keys in a heap whose stale entries are skipped.
+"""Helpers for deadlines and long jobs.
 
-`Backlog`: work on very many clients, some at a time. Whatever else a gateway has to do has its turn in
-between.
+`Timers` keeps one deadline per key in a heap, and skips stale entries. `Backlog` splits work on many clients
+into batches, so that other inputs are handled in between.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _STALE_MIN = 64
 
 
 def earliest(*deadlines_ns: int | None) -> int | None:
-    """The first of these; None if none of them is set."""
+    """Return the earliest deadline, or None if all are None."""
     first_ns: int | None = None
     for deadline_ns in deadlines_ns:
         if deadline_ns is not None and (first_ns is None or deadline_ns < first_ns):
@@ -28,7 +28,7 @@ def earliest(*deadlines_ns: int | None) -> int | None:
 
 
 class Timers(Generic[K]):
-    """At most one deadline a key. Keys that are due together come in the order in which they were set."""
+    """At most one deadline per key. Keys with equal deadlines expire in the order in which they were set."""
 
     def __init__(self) -> None:
         self._deadlines: dict[K, tuple[int, int]] = {}
@@ -42,7 +42,7 @@ class Timers(Generic[K]):
         return key in self._deadlines
 
     def set(self, key: K, deadline_ns: int) -> None:
-        """Sets or replaces the deadline of a key."""
+        """Set or replace the deadline of a key."""
         self._count += 1
         self._deadlines[key] = (deadline_ns, self._count)
         heappush(self._heap, (deadline_ns, self._count, key))
@@ -55,16 +55,16 @@ class Timers(Generic[K]):
 
     def next_deadline_ns(self) -> int | None:
         if not self._deadlines:
-            # Most parts of the core have nothing to wait for, and all are asked after each run.
+            # The common case: most parts have no deadline, and all are polled after each run.
             return None
         self._skip_stale()
         return self._heap[0][0]
 
     def pop_due(self, now_ns: int, *, at_most: int | None = None) -> list[K]:
-        """Removes and returns the keys whose deadline is reached, the earliest first.
+        """Remove and return the keys whose deadline has been reached, earliest first.
 
         Args:
-            at_most: so many; the others stay, and are due at once.
+            at_most: the maximum number of keys to return. The others remain due.
         """
         due: list[K] = []
         self._skip_stale()
@@ -82,20 +82,20 @@ class Timers(Generic[K]):
 
 
 BACKLOG_AT_ONCE = 128
-"""Some 6 ms of the dearest job."""
+"""The number of clients in one batch: about 6 ms of the most expensive job."""
 
 Job = Callable[[ClientId, int], None]
-"""What is done with a client, if that still makes sense when its turn comes. It is told the time."""
+"""Work on one client, given the current time. It must check that the work is still needed."""
 
 
 class Backlog:
-    """Each job has its clients, and none of them twice."""
+    """Jobs that are applied to many clients, one batch at a time. A client is queued once per job."""
 
     def __init__(self) -> None:
         self._jobs: dict[Job, dict[ClientId, None]] = {}
 
     def __bool__(self) -> bool:
-        """True if there is more to do, at once."""
+        """True while work remains."""
         return bool(self._jobs)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
@@ -103,12 +103,12 @@ class Backlog:
         return now_ns if self._jobs else None
 
     def begin(self, job: Job, clients: Iterable[ClientId], *, now_ns: int) -> None:
-        """Does the first part now."""
+        """Queue a job for these clients, and run its first batch now."""
         self._jobs.setdefault(job, {}).update(dict.fromkeys(clients))
         self._do_some(job, now_ns)
 
     def go_on(self, *, now_ns: int) -> None:
-        """Does the next part of the oldest job."""
+        """Run the next batch of the oldest job."""
         if self._jobs:
             self._do_some(next(iter(self._jobs)), now_ns)
 

@@ -38,7 +38,14 @@ _WRONG = {
     "takeover-begun": "takeovers begun",
     "record-refused": "copies refused",
 }
-HARMLESS = {"unknown version", "unknown session", "unexpected welcome", "stranger", "nobody asked"}
+HARMLESS = {
+    "unknown version",
+    "unknown session",
+    "unexpected welcome",
+    "stranger",
+    "nobody asked",
+    "unsolicited answer",
+}
 """Refusals: greetings that only the other release reads, sessions with an earlier boot, answers to it."""
 
 

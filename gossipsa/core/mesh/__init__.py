@@ -1,1 +1,9 @@
-"""How gateways speak to each other: first contact, sealed messages, and who is trusted."""
+"""Communication between gateways: first contact, encrypted messages and the distribution of trust.
+
+Start with `mesh_port`, which sends and receives every message over the sessions of `gossipsa.wire`.
+
+- Messages: `mesh_message`, `message_codec`, `questions` (operators' queries), `rare_report`.
+- Finding gateways: `introductions`, `contacts`.
+- Membership data: `mesh_view`, `own_metadata`.
+- Trust: `trust_keeper`, `renewed_identities`.
+"""

@@ -1,7 +1,6 @@
-"""Where other gateways are reached: by their own signed word, or where we met them.
+"""Tracks the endpoints of other gateways: those that they publish, and those that they were heard from.
 
-Also what follows from it: streams are opened to those that we will need, and where members live is remembered
-for the next start.
+It also opens TCP connections in advance, and saves members' endpoints for the next start.
 """
 
 from __future__ import annotations
@@ -19,18 +18,18 @@ _REMEMBER_FIRST_NS = 1_000_000_000
 
 
 class Contacts:
-    """Endpoints of gateways.
+    """The endpoints of other gateways.
 
     Args:
-        seeds: the operator's, not worth remembering.
-        remembered: what an earlier boot remembered.
+        seeds: the configured seeds, which need not be saved.
+        remembered: the endpoints that the previous instance saved.
     """
 
     def __init__(self, seeds: tuple[Endpoint, ...], remembered: tuple[Endpoint, ...]) -> None:
         self.remembered = remembered[:REMEMBERED_MAX]
         self._seeds = frozenset(seeds)
         self._introduced: dict[GatewayName, Endpoint] = {}
-        # By authenticated datagrams: which boot spoke last, and from where.
+        # The instance that last sent an authenticated packet, and its source.
         self._heard: dict[GatewayName, tuple[GatewayInstance, Endpoint]] = {}
         self._opened: dict[GatewayName, Endpoint] = {}
         self._kept = self.remembered
@@ -46,29 +45,30 @@ class Contacts:
             self.members_changed(now_ns=now_ns)
 
     def introduced(self, name: GatewayName, source: Endpoint) -> None:
-        """An identity was shown from there, by whomever."""
+        """Record the endpoint from which a gateway's identity was presented. It is not authenticated."""
         self._introduced[name] = source
 
     def heard(self, sender: GatewayInstance, source: Endpoint) -> None:
-        """A sealed datagram of this boot came from there."""
+        """Record the source of an authenticated UDP packet."""
         self._heard[sender.gateway] = (sender, source)
 
     def heard_over_stream(self, sender: GatewayInstance) -> None:
-        """A sealed frame of this boot came. It tells no place: that is where its identity was shown."""
+        """Record an authenticated TCP frame. It has no source endpoint, so use that of the introduction."""
         known, place = self._heard.get(sender.gateway), self._introduced.get(sender.gateway)
         if place is not None and (known is None or known[0].boot != sender.boot):
             self._heard[sender.gateway] = (sender, place)
 
     def forget(self, name: GatewayName) -> None:
-        """A gateway is none of ours any more."""
+        """Forget a gateway that is no longer a member."""
         for known in (self._introduced, self._heard, self._opened):
             known.pop(name, None)
 
     def endpoint(self, name: GatewayName, member: Place | None) -> Endpoint | None:
-        """Where to send to: what the gateway says of itself, but for a boot that has not said it yet.
+        """Return where to send to a gateway: normally the endpoint that it publishes.
 
-        A gateway says one place, and may have addresses of both families. Whoever has the other one only
-        hears it from there, and reaches it there.
+        The endpoint that it was heard from is used instead if that was another instance, which has not
+        published one yet, or another address family: a dual-stack gateway publishes only one endpoint, which
+        a single-stack gateway may be unable to reach.
         """
         heard = self._heard.get(name)
         if member is not None and (
@@ -81,8 +81,7 @@ class Contacts:
         return self._introduced.get(name)
 
     def endpoints(self, name: GatewayName, member: Place | None) -> tuple[Endpoint, ...]:
-        """Where it may be for a handshake, whose success alone tells: as `endpoint` says, or where its
-        identity was shown last."""
+        """Return the endpoints to try for a handshake: `endpoint`, and that of the last introduction."""
         places = (self.endpoint(name, member), self._introduced.get(name))
         return tuple(dict.fromkeys(place for place in places if place is not None))
 
@@ -93,7 +92,7 @@ class Contacts:
         endpoint_of: Callable[[GatewayName], Endpoint | None],
         outbox: Outbox,
     ) -> None:
-        """Opens streams to gateways that records go to or come from, where they are now."""
+        """Open TCP connections to those replicas and owners that are new or have a new endpoint."""
         opened = {}
         for name in partners:
             endpoint = endpoint_of(name)
@@ -105,7 +104,7 @@ class Contacts:
         self._opened = opened
 
     def members_changed(self, *, now_ns: int) -> None:
-        """Somebody came, went or moved: to be remembered, soon the first time, and now and then later."""
+        """Schedule saving the members' endpoints: after 1 s if none are saved yet, otherwise after 10 s."""
         if self._remember_ns is None:
             self._remember_ns = now_ns + (_REMEMBER_INTERVAL_NS if self._kept else _REMEMBER_FIRST_NS)
 
@@ -113,11 +112,11 @@ class Contacts:
         return self._remember_ns
 
     def is_due(self, *, now_ns: int) -> bool:
-        """True if it is time to `remember`."""
+        """Return True if `remember` should be called."""
         return self._remember_ns is not None and now_ns >= self._remember_ns
 
     def remember(self, live: Iterable[Endpoint], *, outbox: Outbox) -> None:
-        """Keeps where members are; whoever lost everybody still knows where they were."""
+        """Save the endpoints of live members. If none is left, keep the previous list."""
         self._remember_ns = None
         found = tuple(endpoint for endpoint in live if endpoint not in self._seeds)[:REMEMBERED_MAX]
         if found and found != self._kept:

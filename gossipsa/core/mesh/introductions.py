@@ -1,9 +1,10 @@
-"""First contact by address: seeds are called until they are members, and callers are answered.
+"""First contact by address: sends introductions to seeds until they are members, and answers others'.
 
-What an introduction says is public and may be replayed by anybody, so it decides little: which identity is
-known, and where a gateway is greeted that is no member yet. Who it is shows in the handshake.
+An introduction is public and can be replayed, so it decides little: it makes a mesh identity known, and says
+where to attempt a handshake with a gateway that is not yet a member. The handshake authenticates.
 
-A call that was not answered goes over a stream too: datagrams may be filtered.
+In this module, a call is the repeated introduction to one endpoint. An unanswered call is also sent over TCP,
+because UDP may be filtered.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from gossipsa.wire.keyring import Keyring, Met
 from gossipsa.wire.sessions import Channel
 
 REMEMBERED_MAX = 48
-"""Members of an earlier boot that are called beside the seeds."""
+"""How many saved endpoints of members are contacted in addition to the seeds."""
 
 _MS = 1_000_000
 _INTERVAL_NS = 100 * _MS
@@ -48,23 +49,23 @@ _ANSWERS_PER_SECOND = 200
 _ANSWERS_BURST = 400
 _STREAM_ANSWERS_PER_SECOND = 20
 _STREAM_ANSWERS_BURST = 64
-"""Each takes a connection."""
+"""Lower than for UDP, because each answer needs a TCP connection."""
 _HELLOS_PER_SECOND = 500
 _HELLOS_BURST = 2_048
-"""Each costs four exchanges of keys, and anybody can make one that looks like a gateway's."""
+"""Each hello costs four Diffie-Hellman operations, and anyone can forge a plausible one."""
 _STREAM_HELLOS_PER_SECOND = 50
 _STREAM_HELLOS_BURST = 256
 
 
 class CallKind(Enum):
-    """Why an address is called, and for how long."""
+    """Why an endpoint is contacted, which decides for how long."""
 
     SEED = "seed"
-    """The operator named it: called whenever nobody who answered there is a live member."""
+    """A configured seed: contacted unless the gateway that answered there is a live member."""
     REMEMBERED = "remembered"
-    """A member of an earlier boot was there: called until we have joined."""
+    """A member's endpoint that the previous instance saved: contacted until this gateway has joined."""
     ONCE = "once"
-    """A gateway there has to know us, or we it: called a few times."""
+    """One of the two gateways lacks the other's mesh identity: contacted a few times."""
 
 
 class _Call(msgspec.Struct, kw_only=True):
@@ -78,22 +79,22 @@ class _Call(msgspec.Struct, kw_only=True):
 
 
 class Answered(msgspec.Struct, frozen=True):
-    """Somebody answered a call."""
+    """An answer to one of this gateway's introductions."""
 
     name: GatewayName
     endpoint: Endpoint
-    """Where the answer came from; if over a stream, where it was called."""
+    """The source of the answer or, if it came over TCP, the endpoint that was contacted."""
     kind: CallKind
     trust_version: int
-    """Of its trust list."""
+    """The version of the answering gateway's trust list."""
 
 
 class Introductions:
-    """Calls and answers. What is to be sent goes to the outbox.
+    """Sends and answers introductions, through the outbox.
 
     Args:
-        own: where this gateway is reached; never called.
-        entropy: returns that many unpredictable bytes.
+        own: this gateway's mesh endpoint, which is never contacted.
+        entropy: returns the given number of unpredictable bytes.
     """
 
     def __init__(
@@ -112,7 +113,7 @@ class Introductions:
             Channel.DATAGRAM: TokenBucket(per_second=_ANSWERS_PER_SECOND, burst=_ANSWERS_BURST),
             Channel.STREAM: TokenBucket(per_second=_STREAM_ANSWERS_PER_SECOND, burst=_STREAM_ANSWERS_BURST),
         }
-        # A gateway says hello in each version.
+        # A gateway sends a hello in each handshake version, so each version has its own limit.
         self._hellos = {
             (channel, version): TokenBucket(per_second=per_second, burst=burst)
             for channel, per_second, burst in (
@@ -123,21 +124,21 @@ class Introductions:
         }
 
     def move_to(self, own: Endpoint) -> None:
-        """This gateway is reached elsewhere."""
+        """Use a new mesh endpoint in introductions."""
         self._own = own
         self.reintroduce()
 
     def reintroduce(self) -> None:
-        """We have another identity: it says where we are reached."""
+        """Sign this gateway's endpoint again, after it or the mesh identity has changed."""
         self._own_signature = self._keyring.sign_endpoint(self._own)
 
     @property
     def is_alone(self) -> bool:
-        """True if there is nobody to find: no seed but ourselves."""
+        """True if there is no endpoint to contact other than this gateway's own."""
         return not self._calls
 
     def start(self, *, seeds: Iterable[Endpoint], remembered: Iterable[Endpoint], now_ns: int) -> None:
-        """Call these: the first few at once, the others after them."""
+        """Schedule introductions to the seeds and the saved endpoints, a few at a time."""
         wanted = dict.fromkeys(seeds, CallKind.SEED)
         for endpoint in list(remembered)[:REMEMBERED_MAX]:
             wanted.setdefault(endpoint, CallKind.REMEMBERED)
@@ -164,24 +165,24 @@ class Introductions:
         self._by_nonce.clear()
 
     def call(self, endpoint: Endpoint, *, now_ns: int) -> None:
-        """Introduce ourselves to whoever is there, unless that is under way."""
+        """Start introducing this gateway to an endpoint, unless that is already in progress."""
         once = sum(call.kind is CallKind.ONCE for call in self._calls.values())
         if endpoint not in self._calls and once < _ONCE_CALLS_MAX:
             self._add(endpoint, CallKind.ONCE, now_ns)
 
     def acquainted(self, endpoint: Endpoint) -> None:
-        """A gateway there spoke to us under a session: it knows us, and we know it."""
+        """End a one-off call to an endpoint from which an authenticated packet has arrived."""
         call = self._calls.get(endpoint) if self._calls else None
         if call is not None and call.kind is CallKind.ONCE:
             self._end(call)
 
     def tick(self, *, joined: bool, is_live: Callable[[GatewayName], bool], now_ns: int) -> None:
-        """Calls whom it is time to call."""
+        """Send the introductions that are due, and end the calls that are no longer needed."""
         for call in tuple(self._calls.values()):
             if call.kind is CallKind.REMEMBERED and joined:
                 self._end(call)
             elif call.kind is CallKind.SEED and call.answered_by and is_live(call.answered_by):
-                # One look at all of them is enough.
+                # Give all live seeds the same deadline, so that one tick checks them all.
                 call.due_ns, call.wait_ns = now_ns + _INTERVAL_MAX_NS, _INTERVAL_NS
             elif now_ns >= call.due_ns:
                 if call.kind is CallKind.ONCE and call.tries >= _ONCE_TRIES:
@@ -195,16 +196,16 @@ class Introductions:
     def hear_introduction(
         self, data: bytes, source: Endpoint | None, *, now_ns: int
     ) -> tuple[Met, Endpoint] | None:
-        """Somebody shows who it is, and asks who we are.
+        """Handle and answer another gateway's introduction.
 
         Args:
-            source: where the datagram came from; None if it came over a stream.
+            source: the source of the UDP packet; None if the introduction came over TCP.
 
         Returns:
-            Whom we met, if it is genuine, and where it was answered.
+            The gateway and the endpoint to which the answer went; None if the introduction was dropped.
 
         Raises:
-            IntroductionError: malformed.
+            IntroductionError: the introduction is malformed, or its endpoint's signature is wrong.
         """
         introduction = decode_introduction(data)
         channel = Channel.STREAM if source is None else Channel.DATAGRAM
@@ -218,30 +219,31 @@ class Introductions:
         if source is None and not is_endpoint_genuine(met.identity, introduction):
             raise IntroductionError("the introduction is not signed by the gateway that it names")
         there = introduction.endpoint if source is None else source
-        # Also if its authority is unknown to us: it may know better, and tell us. One datagram for one.
+        # Answer even if the sender's authority is unknown here, since the sender may have a newer trust list
+        # to pass on. Send only one packet in reply: the trust list or the answer, in turns.
         if not (self._shows_trust and self._pass_trust(met, introduction, there, channel)):
             self._send(ANSWER, introduction.nonce, there, channel)
         self._shows_trust = not self._shows_trust
         return met, there
 
     def hear_answer(self, data: bytes, source: Endpoint | None, *, now_ns: int) -> Answered | None:
-        """Somebody answers a call. Returns who, if it is genuine and was called.
+        """Handle the answer to an introduction. Returns None unless it is from another, trusted gateway.
 
         Args:
-            source: where the datagram came from; None if it came over a stream.
+            source: the source of the UDP packet; None if the answer came over TCP.
 
         Raises:
-            IntroductionError: malformed, or nobody asked.
+            IntroductionError: the answer is malformed or unsolicited.
         """
         introduction = decode_introduction(data)
         call = self._by_nonce.get(introduction.nonce)
         if call is None:
-            raise IntroductionError("nobody asked")
+            raise IntroductionError("unsolicited answer")
         met = self._keyring.meet(introduction.identity)
         if met is None:
             return None
         if met.identity.name == self._keyring.name:
-            # A seed list may be the same on all gateways: one of them is us.
+            # All gateways may share one seed list, so a seed can be this gateway itself.
             self._end(call)
             return None
         there = call.endpoint if source is None else source
@@ -255,14 +257,14 @@ class Introductions:
         return Answered(met.identity.name, there, call.kind, introduction.trust_version)
 
     def admits_hello(self, hello: bytes, channel: Channel, *, now_ns: int) -> bool:
-        """True if one more hello may be looked at; of a flood most may not."""
+        """Return True if the rate limit allows another handshake hello to be processed."""
         return bool(self._hellos[channel, hello[0]].take(1, now_ns))
 
     def answer_stranger(self, hello: bytes, source: Endpoint, *, now_ns: int) -> None:
-        """A hello of a gateway that is not known: tell it, so that it introduces itself.
+        """Answer the hello of an unknown gateway with a notice that asks it to introduce itself.
 
         Raises:
-            IntroductionError: no hello.
+            IntroductionError: `hello` is not a handshake hello.
         """
         notice = stranger_notice(hello)
         if self._answers[Channel.DATAGRAM].take(1, now_ns):
@@ -271,11 +273,11 @@ class Introductions:
     def _pass_trust(
         self, met: Met, introduction: Introduction, destination: Endpoint, channel: Channel
     ) -> bool:
-        """Whoever is behind may not even be able to make a session with us before it has our list.
+        """Send the trust list to a gateway that has an older one, and may need ours to open a session.
 
         Returns:
-            True if the list was sent. One that is longer than an introduction comes over a session only, or
-            from the operator.
+            True if the list was sent. A list that is longer than an introduction is not: the gateway must get
+                it over a session, or from the operator.
         """
         trust = self._keyring.trust
         if introduction.trust_version < trust.version and trust.has_known(met.identity.authority):

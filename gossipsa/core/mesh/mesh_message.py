@@ -1,4 +1,4 @@
-"""Every message of the mesh. One sealed payload holds one message."""
+"""The union of all mesh messages, and the membership and trust messages. A payload holds one message."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from gossipsa.wire.codec import Decoder, Value
 from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, VERSION_MAX
 
 PROTOCOL_VERSION = 1
-"""In what gateways say of themselves: for ever, as the first release keeps its records with no others. What a
-gateway can read is agreed upon by handshakes, see `wire.levels`."""
+"""The version in `GatewayMetadata`. It must stay 1, because the first release does not replicate to gateways
+with another value. Features are negotiated in the handshake: see `wire.levels`."""
 
 
 class Gossip(Value, frozen=True, tag=1):

@@ -1,4 +1,4 @@
-"""The mesh as the core speaks on it: everything that leaves is sealed, and only what opens gets in."""
+"""The core's mesh port: encrypts outgoing messages, and lets only authenticated messages in."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ from gossipsa.wire.sessions import (
 
 
 class MeshPort:
-    """Seals messages and opens them; finds where a gateway is, and has strangers introduced."""
+    """Sends and receives over sessions, finds each gateway's endpoint, and has unknown gateways
+    introduced."""
 
     def __init__(
         self,
@@ -59,7 +60,7 @@ class MeshPort:
 
     @property
     def is_silent(self) -> bool:
-        """True once another host has our name: nothing is said in it, and nothing heard is for us."""
+        """True once another host has taken this gateway's name. The port is then no longer used."""
         return self._is_silent
 
     def fall_silent(self) -> None:
@@ -69,13 +70,13 @@ class MeshPort:
     def hear(
         self, data: bytes, source: Endpoint | None, *, now_ns: int
     ) -> tuple[GatewayInstance, MeshMessage] | None:
-        """Opens what came from the network.
+        """Authenticate, decrypt and decode data from the network.
 
         Args:
-            source: where a datagram came from; None if it came over a stream.
+            source: the source of the UDP packet; None if the data came over TCP.
 
         Returns:
-            Who sent which message; None if it was none, and was refused or belongs to a handshake.
+            The sender and its message; None for a handshake, an unknown message or refused data.
         """
         channel = Channel.STREAM if source is None else Channel.DATAGRAM
         try:
@@ -104,16 +105,16 @@ class MeshPort:
         if skipped:
             self._skipped.count(sender.gateway, skipped, now_ns=now_ns)
         if not isinstance(message, Gossip):
-            # Of gossip it takes note itself.
+            # SWIM notes by itself that the sender of a gossip packet is reachable.
             self._swim.reached(sender.gateway, now_ns=now_ns, boot=sender.boot)
         return None if message is None else (sender, message)
 
     def seal(self, to: GatewayName, message: MeshMessage, channel: Channel, *, now_ns: int) -> None:
-        """Sends a message, or keeps it until there is a session."""
+        """Encrypt and send a message, or queue it until there is a session."""
         if self._is_silent:
             return
         if to not in self._keyring:
-            # Known from others, by name and address only: it has to show its identity first.
+            # Only the gateway's name and endpoint are known, from gossip. Get its identity first.
             endpoint = self.endpoint_of(to)
             if endpoint is not None:
                 self._introductions.call(endpoint, now_ns=now_ns)
@@ -130,7 +131,7 @@ class MeshPort:
         self.emit(outgoing, None, now_ns=now_ns)
 
     def emit(self, outgoing: tuple[Outgoing, ...], source: Endpoint | None, *, now_ns: int) -> None:
-        """Sends what was sealed; datagrams in answer to one go to where that came from."""
+        """Emit the effects that send session output. UDP replies go to `source`, if it is given."""
         for message in outgoing:
             if message.channel is Channel.DATAGRAM:
                 destination = source or self.endpoint_of(message.to)
@@ -140,7 +141,7 @@ class MeshPort:
                 for place in self._contacts.endpoints(message.to, self._swim.place(message.to)):
                     self._outbox.do(SendFrame(to=None, destination=place, data=message.data))
                     if is_hello(message.data) and not self._mesh.is_live(message.to):
-                        # Whoever does not know us cannot say so over a stream.
+                        # A gateway that does not know this one cannot send its notice over TCP.
                         self._introductions.call(place, now_ns=now_ns)
             else:
                 destination = self.endpoint_of(message.to)
@@ -148,23 +149,26 @@ class MeshPort:
                     self._outbox.do(SendFrame(to=message.to, destination=destination, data=message.data))
 
     def endpoint_of(self, name: GatewayName) -> Endpoint | None:
-        """Where a gateway is reached, if that is known."""
+        """Return a gateway's endpoint, if it is known."""
         return self._contacts.endpoint(name, self._swim.place(name))
 
     def move_to(self, own: Endpoint, *, now_ns: int) -> None:
-        """This gateway is reached elsewhere: everybody is told, and partners over streams made anew."""
+        """Announce this gateway's new mesh endpoint, so that other gateways reconnect to it."""
         self._introductions.move_to(own)
         self._swim.move_to(own, now_ns=now_ns)
         self._outbox.report("mesh-address-changed", detail=f"this gateway's mesh address is now {own}")
 
     def show_trust(self, name: GatewayName) -> None:
-        """A gateway is expelled, and would take us for dead: it hears why, if that fits into a datagram."""
+        """Send the trust list to an expelled gateway, if it fits into one packet.
+
+        Without the list, that gateway would consider this one dead.
+        """
         endpoint, data = self.endpoint_of(name), trust_datagram(encode(self._keyring.trust))
         if endpoint is not None and len(data) <= INTRODUCTION_BYTES and not self._is_silent:
             self._outbox.do(SendDatagram(destination=endpoint, data=data))
 
     def forget(self, name: GatewayName) -> None:
-        """A gateway is none of ours any more."""
+        """Drop the sessions, endpoints and TCP connection of a gateway that is no longer a member."""
         self._sessions.forget(name)
         self._contacts.forget(name)
         self._skipped.forget(name)
@@ -172,23 +176,24 @@ class MeshPort:
         self._outbox.do(CloseStream(to=name))
 
     def forget_boot(self, name: GatewayName, boot: BootId) -> None:
-        """One of two hosts of this name is silent from now on: what we say is for the other one."""
+        """Drop the session with the instance that lost a name clash, so that messages go to the other."""
         self._sessions.forget_boot(name, boot)
 
     def supersede_boot(self, name: GatewayName, boot: BootId) -> None:
-        """A gateway restarted: what is said to it waits for a session with its new boot, if there is none."""
+        """Stop sending to a restarted gateway's old instance. Messages wait for a session with the new
+        one."""
         self._sessions.supersede_boot(name, boot)
 
     def _refuse(self, data: bytes, source: Endpoint | None, error: SealError, now_ns: int) -> None:
         if error.reason == STRANGER_REASON and source is not None:
-            # It knows us, and we have forgotten it, or never knew it: ask it to introduce itself.
+            # The sender knows this gateway, but is unknown here. Ask it to introduce itself.
             with contextlib.suppress(IntroductionError):
                 self._introductions.answer_stranger(data, source, now_ns=now_ns)
-        # Greetings are repeated until they are answered, so that each healthy start has answers too many.
+        # Hellos are retransmitted until answered, so duplicate welcomes are normal at every start.
         event = "welcome-unexpected" if error.reason == UNEXPECTED_WELCOME else "message-refused"
         self._outbox.report(event, detail=f"{error}, {whence(source)}")
 
 
 def whence(source: Endpoint | None) -> str:
-    """For reports: where something came from that has no sender."""
+    """Describe the origin of unauthenticated data, for an event's detail."""
     return f"over UDP from {source}" if source is not None else "over TCP"

@@ -1,4 +1,4 @@
-"""The mesh as takeover and placement see it: membership, with what gateways say of themselves."""
+"""The membership as failover and replica placement see it: SWIM's state, plus each gateway's metadata."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import LEVEL
 
 _METADATA_MAX = 2_048
-"""More than there are members at one time."""
+"""The size of the metadata cache: more than the number of members at any one time."""
 ROUND_TRIP_UNKNOWN_NS = 100_000_000
-"""Taken for a gateway whose round-trip time was never measured, and cannot be estimated."""
+"""The round-trip time assumed for a gateway that was never measured and has no estimate."""
 
 
 class MeshView:
-    """Answers `core.peers.Peers` from a Swim, and places from identities."""
+    """Implements `model.members.Members` on top of `Swim`. Sites and zones come from mesh identities."""
 
     def __init__(self, swim: Swim, keyring: Keyring) -> None:
         self._swim = swim
@@ -30,11 +30,11 @@ class MeshView:
         self._level_of: Callable[[GatewayName], int] = lambda _: LEVEL
 
     def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
-        """Handshakes tell the levels of gateways: they are asked from now on."""
+        """Set the source of gateways' protocol levels, which are learned in handshakes."""
         self._level_of = level_of
 
     def level(self, name: GatewayName) -> int:
-        """What its present boot can read (see `wire.levels`); taken for ours until a handshake tells."""
+        """Return a gateway's protocol level (see `wire.levels`). Before a handshake, assume our own."""
         return self._level_of(name)
 
     def is_alive(self, name: GatewayName) -> bool:
@@ -47,7 +47,7 @@ class MeshView:
         )
 
     def is_draining(self, name: GatewayName) -> bool:
-        """True if it says that it is being emptied."""
+        """Return True if a gateway announces that it is being drained."""
         metadata = self.metadata(name)
         return metadata is not None and metadata.draining
 
@@ -73,7 +73,7 @@ class MeshView:
         return None if place is None else GatewayInstance(name, place[0])
 
     def metadata(self, name: GatewayName) -> GatewayMetadata | None:
-        """What a gateway says of itself, also our own; None if it is unknown or unreadable."""
+        """Return the published metadata of a gateway, or of this one; None if unknown or unreadable."""
         metadata = self._swim.metadata_of(name)
         return None if metadata is None else self._decoded(name, metadata)
 
@@ -81,10 +81,10 @@ class MeshView:
         return frozenset(self._swim.live_holders())
 
     def candidates(self) -> tuple[Candidate, ...]:
-        """Gateways that may keep records.
+        """Return the gateways that could be replicas.
 
-        Records go over streams. One whose stream is closed is left out, unless the streams of all are: then
-        each keeps what it has.
+        Records are sent over TCP, so gateways whose TCP path is blocked are left out. If that is true of all,
+        they are returned as suspected, and keep the copies that they have.
         """
         found: list[Candidate] = []
         out_of_reach: list[Candidate] = []
@@ -97,7 +97,7 @@ class MeshView:
             (out_of_reach if is_closed else found).append(
                 Candidate(
                     holder=holder,
-                    # Else copies would move just when gateways have most to do.
+                    # Prefer the path's own delay, or copies would move just when gateways are busiest.
                     round_trip_ns=self._swim.path_rtt_ns(name) or self.round_trip_ns(name),
                     site=identity.site if identity else "",
                     zone=identity.zone if identity else "",
@@ -113,9 +113,9 @@ class MeshView:
         known = self._metadata.get(name)
         if known is None or known[0] != metadata:
             if len(self._metadata) >= _METADATA_MAX:
-                # Names may be without number; those of now are decoded again soon enough.
+                # Names can accumulate without limit. Current members are decoded again on demand.
                 self._metadata.clear()
-            # A later release may say it in a way that we cannot read: then it is what it was.
+            # A later release may use an encoding that is unreadable here. Keep the previous value then.
             before = known[1] if known else None
             known = self._metadata[name] = (metadata, _decode(metadata) or before)
         return known[1]

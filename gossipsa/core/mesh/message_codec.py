@@ -1,4 +1,4 @@
-"""Messages between gateways of which one may know more than the other: what it does not know is left out."""
+"""Encodes and decodes mesh messages across releases, leaving out what the older side does not know."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gossipsa.wire.levels import LEVEL, encode_at, exists_at
 
 
 class _AnyMessage(msgspec.Struct, frozen=True, array_like=True):
-    """All messages begin with the number of their kind."""
+    """The start of any message: its tag."""
 
     kind: int
 
@@ -42,10 +42,10 @@ _SWIM_KINDS = frozenset(kind.__struct_config__.tag for kind in get_args(Message)
 
 
 def write_message(message: MeshMessage, level: int) -> bytes:
-    """Encodes a message for a gateway of this level.
+    """Encode a message for a gateway of this protocol level.
 
     Raises:
-        NotAtLevelError: it cannot be said there.
+        NotAtLevelError: the message cannot be expressed at that level.
     """
     if level >= LEVEL:
         return encode(message)
@@ -56,10 +56,10 @@ def write_message(message: MeshMessage, level: int) -> bytes:
 
 
 def read_message(payload: bytes) -> tuple[MeshMessage | None, int]:
-    """Returns the message, without what is unknown in it, and how many unknown messages there were.
+    """Decode a message, skipping unknown kinds. Returns the message, if any, and the number skipped.
 
     Raises:
-        MessageDecodeError: malformed.
+        MessageDecodeError: the payload is malformed.
     """
     try:
         return MESSAGE_DECODER.decode(payload), 0

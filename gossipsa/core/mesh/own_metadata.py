@@ -1,4 +1,4 @@
-"""What this gateway tells all others of itself: its capacity, whether it drains, and how much it holds."""
+"""The metadata that this gateway publishes: capacity, IKE addresses, drain state and number of records."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _RECORDS_UNTOLD_A_GATEWAY = 4
 
 
 class OwnMetadata:
-    """Knows what was told last: every change goes to the whole mesh."""
+    """Tracks the published values, because every change is gossiped to the whole mesh."""
 
     def __init__(self, settings: GatewaySettings) -> None:
         self._settings = settings
@@ -21,7 +21,7 @@ class OwnMetadata:
         self._records_told = 0
 
     def encoded(self) -> bytes:
-        """As it travels in our membership entry."""
+        """Return the metadata as it is carried in this gateway's membership entry."""
         return encode(
             GatewayMetadata(
                 protocol_version=PROTOCOL_VERSION,
@@ -33,22 +33,23 @@ class OwnMetadata:
         )
 
     def drain(self, *, draining: bool) -> bool:
-        """True if that is news."""
+        """Set the drain state. Returns True if it changed."""
         is_news = draining != self._is_draining
         self._is_draining = draining
         return is_news
 
     def serve_at(self, addresses: tuple[IpAddress, ...]) -> bool:
-        """True if it is news that clients reach the IKE daemon there."""
+        """Set the IKE addresses. Returns True if they changed."""
         is_news = addresses != self._ike_addresses
         self._ike_addresses = addresses
         return is_news
 
     def count(self, records: int, *, live: int) -> bool:
-        """True if so many records are worth telling so many gateways: an eighth more or less than was told.
+        """Set the number of records if it changed enough to be published, and return True if so.
 
-        Each of them places its records anew when it hears, and that changes the counts of others. Told of
-        every few records, a mesh of hundreds would never come to rest.
+        The threshold is an eighth of the published number, plus a margin that grows with the mesh. Every
+        update makes the other gateways place their records again, which changes further counts, so with a low
+        threshold a mesh of hundreds would never settle.
         """
         untold_max = max(_RECORDS_UNTOLD_MAX, _RECORDS_UNTOLD_A_GATEWAY * live) + self._records_told // 8
         is_news = abs(records - self._records_told) > untold_max

@@ -1,7 +1,7 @@
-"""What operators ask of gateways other than their own: the core passes it on, the drivers at both ends know.
+"""Operators' queries to other gateways. The core only relays them; the drivers ask and answer.
 
-Nothing changes at a gateway by being asked, but that a client goes back to the gateway which gave it away. No
-answer has key material in it.
+Queries change nothing, except `give-back`, which returns a client to its previous owner. Answers never
+contain key material.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from gossipsa.identifiers import U64, GatewayName
 from gossipsa.wire.codec import Value
 
 ANSWER_BYTES_MAX = 512 << 10
-"""Half of what fits into a frame."""
+"""Half of the maximum frame size."""
 
 
 class AskGateway(Value, frozen=True, tag=80):
@@ -51,14 +51,14 @@ Question = AskGateway | AnswerGateway
 
 
 class SayToGateway(Input, frozen=True):
-    """The driver asks another gateway, or answers it."""
+    """The driver sends a query or an answer to another gateway."""
 
     to: GatewayName
     message: Question
 
 
 class HeardFromGateway(Effect, frozen=True):
-    """Another gateway asks, or answers. Nothing comes back from this effect itself."""
+    """A query or an answer has arrived from another gateway. The core expects no result."""
 
     sender: GatewayName
     message: Question

@@ -1,4 +1,4 @@
-"""Events that are normal and frequent while releases are mixed: counted, and told now and then."""
+"""Rate-limits events that are normal and frequent in a mesh of mixed releases."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class _Untold(msgspec.Struct):
 
 
 class RareReport:
-    """Reports one event for a gateway at most once a minute, with the number of times since."""
+    """Reports one kind of event at most once a minute per gateway, with the count since the last report."""
 
     def __init__(self, event: str, outbox: Outbox) -> None:
         self._event = event

@@ -1,10 +1,10 @@
-"""Identities that the authority issued anew, on their way through a running mesh.
+"""Distributes renewed mesh identities through a running mesh.
 
-The operator hands them all to one gateway. Whoever learns of some passes them on to a few others, so that
-they travel like any rumour; a gateway that hears of its own speaks under it from then on. One that was away
-is told when it is back: it still shows the former one.
+The operator gives all of them to one gateway. Each gateway that learns a new identity gossips it to a few
+others, and a gateway that receives its own starts to use it. A gateway that was down gets its identity when
+it returns, because its membership entry still shows the old one.
 
-An identity is public, and only the gateway that has its keys can use it: it does not matter who passes it on.
+An identity is public, and useless without the gateway's private keys, so any gateway may forward it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from gossipsa.wire.identity import IDENTITY_BYTES_MAX, IdentityError, MeshIdenti
 from gossipsa.wire.keyring import PEERS_MAX, Keyring
 
 IDENTITIES_MAX = 64
-"""In one message."""
+"""The maximum number of identities in one message."""
 
 _NS_PER_S = 1_000_000_000
 _FANOUT = 8
@@ -48,19 +48,19 @@ class PassIdentities(Value, frozen=True, tag=42):
 
 
 class IdentitiesGiven(Input, frozen=True):
-    """The operator hands over identities that were issued anew, or an earlier boot was told of them."""
+    """Renewed mesh identities, from the operator or saved by an earlier instance."""
 
     identities: tuple[bytes, ...]
 
 
 class RememberIdentities(Effect, frozen=True):
-    """Keep these identities over restarts, in place of those kept before."""
+    """Persist these renewed mesh identities, replacing the stored ones."""
 
     identities: tuple[bytes, ...]
 
 
 class RenewedIdentities:
-    """Takes renewed identities in, and passes them on."""
+    """Accepts renewed mesh identities, and forwards them."""
 
     def __init__(self, *, keyring: Keyring, random: Random, outbox: Outbox) -> None:
         self._keyring = keyring
@@ -77,20 +77,20 @@ class RenewedIdentities:
         self._tell_ns = 0
 
     def next_deadline_ns(self) -> int | None:
-        """None while nothing is known that others may not know."""
+        """Return when identities must be sent next; None if no renewed identity is known."""
         if self._untold:
             return self._now_ns
         return self._tell_ns if self._newest else None
 
     def take(self, identities: Sequence[bytes], *, sender: GatewayName | None, now_ns: int) -> None:
-        """Takes in what somebody passes on; `sender` is None for the operator."""
+        """Verify and store renewed identities. `sender` is None if they come from the operator."""
         known = frozenset(self._newest.values())
         unknown = [encoded for encoded in identities if encoded not in known]
         if sender is not None:
             unknown = unknown[: self._looks.take(sender, len(unknown), now_ns)]
         news = [encoded for encoded in unknown if self._learn(encoded)]
         if news:
-            # Of gateways that were expelled nothing is kept.
+            # Drop the identities of expelled gateways.
             gone = [name for name in self._newest if self._keyring.identity_of(name) is None]
             for name in gone:
                 del self._newest[name]
@@ -99,7 +99,7 @@ class RenewedIdentities:
             self._outbox.do(RememberIdentities(identities=tuple(self._newest.values())))
 
     def tick(self, members: Callable[[], Iterable[MemberView]], *, now_ns: int) -> None:
-        """Passes on what is news; and tells gateways that still show the former identity, if it is time."""
+        """Gossip new identities, and periodically send members that show an old identity their new one."""
         if not self._untold and (not self._newest or now_ns < self._tell_ns):
             return
         live = [member for member in members() if member.state.live]
@@ -114,23 +114,23 @@ class RenewedIdentities:
         if now_ns >= self._tell_ns:
             for member in live:
                 newest = self._newest.get(member.name, member.identity)
-                # Many may know of it: some of them tell it.
+                # Many gateways may know the new identity. About `_FANOUT` of them send it.
                 if newest != member.identity and self._random.random() * len(live) < _FANOUT:
                     self._sends.append((member.name, PassIdentities(identities=(newest,))))
             self._tell_ns = now_ns + int(_TELL_INTERVAL_NS * (0.5 + self._random.random()))
 
     def take_sends(self) -> tuple[tuple[GatewayName, PassIdentities], ...]:
-        """Returns, once, what is to be sent."""
+        """Return and clear the messages that wait to be sent."""
         sends, self._sends = tuple(self._sends), []
         return sends
 
     def take_renewed(self) -> bool:
-        """True, once, if our own identity is another one since."""
+        """Return True if this gateway's own identity was renewed since the last call."""
         is_renewed, self._is_renewed = self._is_renewed, False
         return is_renewed
 
     def _learn(self, encoded: bytes) -> bool:
-        """True if this identity is news to us, and counts."""
+        """Add an identity to the keyring. Returns True if it is new and was accepted."""
         try:
             identity = decode_identity(encoded)
         except IdentityError as error:

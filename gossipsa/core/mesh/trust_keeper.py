@@ -1,7 +1,7 @@
-"""The trust list in a running mesh: whoever is behind is brought up, and what it takes back has to go.
+"""Distributes the trust list through a running mesh, and drops the gateways that it no longer trusts.
 
-Each gateway tells one other, now and then, which version it has; a new version is told to several at once, so
-that it passes through the mesh like any rumour, and a gateway that misses it hears of it soon after.
+Each gateway periodically announces its version to one random member. A new version is announced to several at
+once, so it spreads like gossip, and a gateway that misses it catches up soon after.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import Refusal, TrustError, decode_trust_list
 
 WARN_DAYS = 30
-"""An identity that ends within this time is told of at the start, and every day."""
+"""If the gateway's mesh identity expires within this many days, it warns at the start and then daily."""
 
 _NS_PER_S = 1_000_000_000
 _DAY_S = 86_400
@@ -35,7 +35,7 @@ _UNSEALED_BURST = 16
 
 
 class TrustKeeper:
-    """Keeps a keyring's trust list the newest there is, and the keyring clean of whom it does not trust."""
+    """Keeps the keyring's trust list up to date, and removes untrusted gateways from the keyring."""
 
     def __init__(self, *, keyring: Keyring, random: Random, outbox: Outbox) -> None:
         self._keyring = keyring
@@ -54,7 +54,7 @@ class TrustKeeper:
         self._warn_s = 0
 
     def start(self, *, now_ns: int) -> None:
-        """Looks at the date, once."""
+        """Check the clock and the validity of the identities, and schedule the first announcement."""
         self._offer_ns = now_ns + int(_OFFER_INTERVAL_NS * self._random.random())
         if self._keyring.calendar.is_implausible:
             self._outbox.report(
@@ -73,7 +73,7 @@ class TrustKeeper:
         return self._now_ns if self._is_news else min(self._offer_ns, self._check_ns)
 
     def tick(self, *, live: Callable[[], Sequence[GatewayName]], now_ns: int) -> None:
-        """Offers the list to some of the live members, if it is time."""
+        """Check the identities, and announce the list's version to some live members, when each is due."""
         if now_ns >= self._check_ns:
             self._check(now_ns)
         if self._is_news:
@@ -88,16 +88,16 @@ class TrustKeeper:
             self._offer_ns = now_ns + int(_OFFER_INTERVAL_NS * (0.5 + self._random.random()))
 
     def gateway_joined(self, name: GatewayName, *, live: int) -> None:
-        """It may be behind, or ahead: as many as whose list is new tell it, of however many live members."""
+        """Announce the version to a new member, with a probability such that about `_FANOUT` gateways do."""
         if live <= _FANOUT or self._random.random() * live < _FANOUT:
             self.offer(name)
 
     def offer(self, name: GatewayName) -> None:
-        """Tells a gateway which version we have."""
+        """Announce this gateway's trust list version to another gateway."""
         self._sends.append((name, OfferTrust(version=self._keyring.trust.version)))
 
     def hear_offer(self, sender: GatewayName, offer: OfferTrust, *, now_ns: int) -> None:
-        """Passes the list on to a sender that is behind, and asks one that is ahead."""
+        """Send the list to a gateway with an older version, or request it from one with a newer version."""
         version = self._keyring.trust.version
         if offer.version == version or not self._passes.take(sender, 1, now_ns):
             return
@@ -107,12 +107,12 @@ class TrustKeeper:
             self._sends.append((sender, PassTrust(trust_list=encode(self._keyring.trust))))
 
     def hear_unsealed(self, data: bytes, *, now_ns: int) -> None:
-        """A list from nobody in particular, such as in answer to an introduction: its signature counts."""
+        """Handle a list that arrived outside a session, at a limited rate. Its signature authenticates it."""
         if self._unsealed.take(1, now_ns):
             self.take(data, whence="an introduction", now_ns=now_ns)
 
     def take(self, data: bytes, *, whence: str, now_ns: int) -> None:
-        """Goes by a list from now on, if it is newer and may take the place of ours."""
+        """Adopt a trust list if it is a valid successor of the current one."""
         try:
             newer = decode_trust_list(data)
         except TrustError as error:
@@ -133,12 +133,12 @@ class TrustKeeper:
         self._check(now_ns)
 
     def take_dropped(self) -> tuple[tuple[GatewayName, Refusal], ...]:
-        """Returns, once, who left the keyring, and why."""
+        """Return and clear the gateways that were removed from the keyring, each with the reason."""
         dropped, self._dropped = tuple(self._dropped), []
         return dropped
 
     def take_sends(self) -> tuple[tuple[GatewayName, OfferTrust | PassTrust], ...]:
-        """Returns, once, what is to be sent."""
+        """Return and clear the messages that wait to be sent."""
         sends, self._sends = tuple(self._sends), []
         return sends
 

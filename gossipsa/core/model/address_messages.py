@@ -1,4 +1,4 @@
-"""What gateways say to each other about service addresses."""
+"""The messages between gateways about service addresses."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from gossipsa.identifiers import U32, Epoch, IpAddress, SentName
 from gossipsa.wire.codec import Value
 
 ADDRESSES_MAX = 64
-"""Held by one gateway, belonging to it, or networks from which it takes some."""
+"""The maximum length of each list in `TellAddresses`."""
 TAKERS_MAX = 16
 
 
@@ -19,13 +19,13 @@ class HoldReason(IntEnum):
     """Why a gateway holds an address."""
 
     HOME = 1
-    """It belongs there."""
+    """This gateway is the address's home gateway."""
     TAKEN = 2
-    """The gateway that held it died."""
+    """The previous holder died."""
     PASSED = 3
-    """The gateway that held it passed it on."""
+    """The previous holder handed the address over."""
     FOUND = 4
-    """The host had it when gossipsa started."""
+    """The address was on the host when gossipsa started."""
 
 
 class AddressClaim(Value, frozen=True):
@@ -78,14 +78,14 @@ class AskForAddress(Value, frozen=True, tag=71):
 
 
 class AddressVerdict(IntEnum):
-    """Answer to the question for an address."""
+    """The answer to `AskForAddress`."""
 
     GRANTED = 1
-    """Nobody answers, and I leave it to you."""
+    """The holder does not answer the sender either, and the sender leaves the address to the requester."""
     HOLDER_ANSWERS = 2
-    """Its IKE daemon lives: nobody may take it."""
+    """The holder's IKE daemon answers, so the address must not be taken."""
     OUTBID = 3
-    """I know of a higher epoch, or take it myself."""
+    """The sender knows a higher epoch, or is taking the address itself."""
 
 
 class AnswerForAddress(Value, frozen=True, tag=72):

@@ -1,4 +1,7 @@
-"""Everything the core wants done. An effect never implies success: its result comes back as an input."""
+"""The effects: requests from the core to its driver.
+
+An effect never implies success. Its result, if the core needs it, comes back as an input.
+"""
 
 from __future__ import annotations
 
@@ -13,60 +16,60 @@ class Effect(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SendDatagram(Effect, frozen=True):
-    """Send sealed bytes to a mesh UDP port."""
+    """Send a UDP packet to a mesh port."""
 
     destination: Endpoint
     data: bytes
 
 
 class SendFrame(Effect, frozen=True):
-    """Send one frame over the stream to a gateway. A broken stream may lose it."""
+    """Send one frame over the TCP connection to a gateway. The frame may be lost if the connection breaks."""
 
     to: GatewayName | None
-    """None: to whoever is there, over a connection of its own, and once."""
+    """None sends the frame once, over a separate connection, to whichever gateway is at `destination`."""
     destination: Endpoint
     data: bytes
 
 
 class OpenStream(Effect, frozen=True):
-    """Connect to a gateway to which frames will go, so that the first one need not wait."""
+    """Open the TCP connection to a gateway in advance, so that the first frame is not delayed."""
 
     to: GatewayName
     destination: Endpoint
 
 
 class CloseStream(Effect, frozen=True):
-    """This gateway is none of ours any more: end the stream to it, and what waits for it."""
+    """Close the TCP connection to a gateway that is no longer a member, and discard its queued frames."""
 
     to: GatewayName
 
 
 class RememberTrust(Effect, frozen=True):
-    """Keep the trust list over restarts, in place of the one kept before."""
+    """Persist the trust list, replacing the stored one."""
 
     trust_list: bytes
 
 
 class RememberMembers(Effect, frozen=True):
-    """Keep where members are reached over restarts, in place of those kept before."""
+    """Persist the endpoints of members, replacing the stored ones."""
 
     endpoints: tuple[Endpoint, ...]
 
 
 class RememberCalledOwners(Effect, frozen=True):
-    """Keep whose clients were told to come over restarts, in place of those kept before."""
+    """Persist the owners whose clients this gateway has redirected, replacing the stored ones."""
 
     owners: tuple[GatewayInstance, ...]
 
 
 class RememberPins(Effect, frozen=True):
-    """Keep which service addresses the operator has pinned here over restarts, in place of those before."""
+    """Persist the service addresses that the operator has pinned here, replacing the stored ones."""
 
     addresses: tuple[IpAddress, ...]
 
 
 class ProbeIke(Effect, frozen=True):
-    """Ask a gateway's IKE port for a sign of life; an answer becomes IkeProbeAnswered."""
+    """Send a liveness probe to a gateway's IKE daemon. A response comes back as `IkeProbeAnswered`."""
 
     gateway: GatewayName
     address: IpAddress
@@ -81,22 +84,23 @@ class SendIke(Effect, frozen=True):
 
 
 class OutboundNumbers(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the numbers of one CHILD_SA go on after it is installed."""
+    """The sequence numbers and replay window with which a CHILD_SA continues after it is installed."""
 
     outbound_spi: int
     inbound_spi: int
     sent: int
-    """The last number to count as sent (oseq): the next packet has this plus one."""
+    """The last outbound sequence number that counts as used (XFRM's oseq). The next packet has the next
+    one."""
     packet_limit: int
-    """Highest number that may be sent: a hard limit of the kernel."""
+    """The highest sequence number that may be sent. The kernel enforces it as a hard packet limit."""
     received: int
     window_bitmap: tuple[int, ...]
 
 
 class InstallClient(Effect, frozen=True):
-    """Block outbound, put the client into IKE daemon and kernel, set numbers and limits; leave it blocked.
+    """Import a client into the IKE daemon and the kernel, with its sequence numbers and packet limits.
 
-    Answered by ClientInstalled or ClientFailed.
+    Outbound traffic is blocked first, and stays blocked. Answered by `ClientInstalled` or `ClientFailed`.
     """
 
     client: ClientId
@@ -105,14 +109,14 @@ class InstallClient(Effect, frozen=True):
     """With this gateway's own address as `local`."""
     numbers: tuple[OutboundNumbers, ...]
     is_beside: bool = False
-    """True if the client has answered already, and another connection of the same peer is served here: what
-    they share is no reason to refuse."""
+    """True if the client has already answered, and another connection of the same peer is served here. What
+    the two connections share is then no reason to refuse the installation."""
 
 
 class ActivateClient(Effect, frozen=True):
-    """Let the IKE daemon answer, unblock outbound, add the route.
+    """Put an installed client into service: let the IKE daemon answer, unblock outbound traffic, add routes.
 
-    Answered by ClientActivated or ClientFailed.
+    Answered by `ClientActivated` or `ClientFailed`.
     """
 
     client: ClientId
@@ -120,22 +124,24 @@ class ActivateClient(Effect, frozen=True):
     state: ClientState
     message_id_initiator: int
     stays_blocked: bool = False
-    """True if there is a key of which we have no number: UnblockClient comes when it is replaced."""
+    """True if this gateway has no sequence numbers for one of the keys. `UnblockClient` follows the rekey."""
     route_offset: int = 0
     """Added to the epoch's counter to give the generation of the client's routes."""
 
 
 class UnblockClient(Effect, frozen=True):
-    """Let outbound traffic of an activated client through, or of one that has just connected: an earlier boot
-    may have left a block behind."""
+    """Unblock outbound traffic to an activated client, or to a new one that an earlier instance may have left
+    blocked."""
 
     client: ClientId
     state: ClientState
 
 
 class RemoveClient(Effect, frozen=True):
-    """Delete the kernel's SAs first, then the IKE daemon's state without a DELETE to the client, then route
-    and block. Answered by ClientRemoved (a client that is not there counts as removed).
+    """Remove a client without sending it a DELETE: first the kernel's SAs, then the IKE daemon's state, then
+    the route and the block.
+
+    Answered by `ClientRemoved`, even if the client was not installed.
     """
 
     client: ClientId
@@ -144,9 +150,10 @@ class RemoveClient(Effect, frozen=True):
 
 
 class RestoreClient(Effect, frozen=True):
-    """Put an own client back into the IKE daemon after that restarted, with the kernel's own numbers.
+    """Import an own client into a restarted IKE daemon, continuing with the kernel's sequence numbers.
 
-    Answered by ClientRestored, by ClientFailed if the kernel goes on serving it, or by ClientLost.
+    Answered by `ClientRestored`, by `ClientFailed` if only the kernel still serves the client, or by
+    `ClientLost`.
     """
 
     client: ClientId
@@ -155,25 +162,28 @@ class RestoreClient(Effect, frozen=True):
 
 
 class AdoptClients(Effect, frozen=True):
-    """After our own start: find out which of these the IKE daemon and the kernel still hold.
+    """After a start, find out which of these clients the IKE daemon and the kernel still have.
 
-    Comes exactly once, often with no clients at all. Only then may the driver begin to follow the IKE daemon:
-    what that says about clients of an earlier boot makes no sense before. Answered by ClientsAdopted.
+    Emitted exactly once, often with no clients. The driver must not pass on the IKE daemon's client events
+    earlier, because the core could not relate them to the previous instance's clients. Answered by
+    `ClientsAdopted`.
     """
 
     clients: tuple[tuple[ClientId, ClientState], ...]
 
 
 class CheckClients(Effect, frozen=True):
-    """Find out whether clients of others could be taken over here: IKE daemon, kernel and addresses have what
-    they need. Changes nothing. Answered by ClientsChecked."""
+    """Check, without changing anything, whether this host could take these clients over.
+
+    The check covers the IKE daemon, the kernel and the addresses. Answered by `ClientsChecked`.
+    """
 
     clients: tuple[tuple[ClientId, ClientState], ...]
     """With this gateway's own address as `local`."""
 
 
 class MoveNumbers(Effect, frozen=True):
-    """Let an outbound SA go on at `numbers`: raised limit, or a jump to the next lane."""
+    """Update an outbound SA to `numbers`: raise its packet limit, or jump to the next lane."""
 
     client: ClientId
     state: ClientState
@@ -181,7 +191,7 @@ class MoveNumbers(Effect, frozen=True):
 
 
 class CloseWindow(Effect, frozen=True):
-    """Count what a former owner received on inbound SAs as received: the replay windows go on from there."""
+    """Advance the replay windows of inbound SAs past the packets that a former owner received."""
 
     client: ClientId
     state: ClientState
@@ -189,9 +199,9 @@ class CloseWindow(Effect, frozen=True):
 
 
 class RouteClient(Effect, frozen=True):
-    """A client that is served here has these addresses and networks behind it, or (`present` false) is gone.
+    """Update the routes to an own client's virtual IPs and networks, or remove them if `present` is false.
 
-    Whoever negotiated its SAs routes it; moved clients get routes of ours.
+    The IKE daemon routes the clients whose SAs it negotiated. gossipsa adds the routes of moved clients.
     """
 
     client: ClientId
@@ -214,43 +224,43 @@ class NoteClientNetworks(Effect, frozen=True):
 
 
 class DeleteUnusedRoutes(Effect, frozen=True):
-    """Delete every route of ours that no client needs: an earlier boot left it, and whoever could tell of its
-    client is gone."""
+    """Delete gossipsa's routes that no client needs: those that an earlier instance left for unknown
+    clients."""
 
 
 class KeepAddresses(Effect, frozen=True):
-    """Have the IKE daemon lease none of these virtual addresses, as far as its pools can be told.
+    """Keep the IKE daemon from leasing these virtual IPs, as far as its pools allow.
 
-    Each takes the place of the one before. Pools that can wait for the first one after a start lease nothing
-    until then.
+    Each list replaces the previous one. After a start, pools that are able to wait lease nothing until the
+    first list arrives.
     """
 
     addresses: tuple[IpAddress, ...]
 
 
 class AddressEffect(Effect, frozen=True):
-    """Base of what is done about service addresses."""
+    """Base of the effects on service addresses."""
 
     address: IpAddress
 
 
 class TakeAddress(AddressEffect, frozen=True):
-    """Have the host hold a service address, and tell the network that it does.
+    """Add a service address to the host, and announce it to the network.
 
-    For one that the host holds already, only the network is told, anew. Answered by AddressTaken or
-    AddressFailed.
+    If the host already has the address, only the announcement is repeated. Answered by `AddressTaken` or
+    `AddressFailed`.
     """
 
     epoch: Epoch
 
 
 class LeaveAddress(AddressEffect, frozen=True):
-    """Have the host give a service address up. Answered by AddressLeft, also if it was not there, or by
-    AddressFailed."""
+    """Remove a service address from the host. Answered by `AddressLeft`, even if it was absent, or by
+    `AddressFailed`."""
 
 
 class RekeyChild(Effect, frozen=True):
-    """Ask the IKE daemon to rekey a CHILD_SA. Best effort; its success shows as ClientChanged."""
+    """Ask the IKE daemon to rekey a CHILD_SA. Best effort; success shows as `ClientChanged`."""
 
     client: ClientId
     state: ClientState
@@ -258,35 +268,37 @@ class RekeyChild(Effect, frozen=True):
 
 
 class RekeyUnknownChildren(Effect, frozen=True):
-    """The same for the CHILD_SAs of a client that the IKE daemon has not told of, if there are any."""
+    """Ask the IKE daemon to rekey any CHILD_SAs of a client that it has not reported. Best effort."""
 
     client: ClientId
 
 
 class RekeyIkeSa(Effect, frozen=True):
-    """Ask the IKE daemon to rekey the client's IKE_SA. Best effort; its success shows as ClientChanged."""
+    """Ask the IKE daemon to rekey the client's IKE_SA. Best effort; success shows as `ClientChanged`."""
 
     client: ClientId
     state: ClientState
 
 
 class ExpectRequest(Effect, frozen=True):
-    """Have the IKE daemon wait for the request with this message ID: the client had answers to all before.
+    """Make the IKE daemon expect this message ID in the client's next request. All earlier ones were
+    answered.
 
-    Best effort; the client repeats its request.
+    Best effort, since the client retransmits its request.
     """
 
     client: ClientId
     message_id: int
     is_repeated: bool = False
-    """True for the last request that it counts as answered: the answer was lost with a former gateway."""
+    """True if the IKE daemon counts this request as answered, but the response was lost with a former
+    owner."""
 
 
 class Report(Effect, frozen=True):
-    """Something an operator wants to know: one log line, one count. No key material."""
+    """An event for the operator, which is logged and counted. It never contains key material."""
 
     event: str
-    """Name of the event, a fixed word such as `gateway-failed`."""
+    """The event's name, such as `gateway-failed`."""
     gateway: GatewayName | None = None
     client: ClientId | None = None
     detail: str = ""

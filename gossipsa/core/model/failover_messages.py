@@ -1,4 +1,4 @@
-"""What takers, holders and owners say to each other about who serves a client."""
+"""The messages between gateways about the ownership of clients: claims, announcements and switchovers."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ class Claim(Value, frozen=True, tag=6):
 
 
 class ClaimVerdict(IntEnum):
-    """Answer to the claim of one client."""
+    """The answer to the claim for one client."""
 
     GRANTED = 1
-    """I shall not claim a lower epoch, and know the ceilings."""
+    """The sender will not claim a lower epoch, and has recorded the ceilings."""
     OWNER_ALIVE = 2
-    """I am the owner, or I hear it: wait."""
+    """The sender is the owner, or still hears from it. The claimant must wait."""
     OUTBID = 3
-    """I know of a higher epoch, or am past the claim myself."""
+    """The sender knows a higher epoch, or its own takeover is already past the claim."""
 
 
 class ClaimAnswer(Value, frozen=True):
@@ -86,7 +86,7 @@ class Ownership(Value, frozen=True):
 
     @classmethod
     def of(cls, record: ClientRecord) -> Ownership:
-        """As a record has it."""
+        """Return the ownership that a record states."""
         return cls(
             client=record.client,
             owner=record.owner,
@@ -96,7 +96,8 @@ class Ownership(Value, frozen=True):
 
     @classmethod
     def under_another_id(cls, old: RecordVersion, record: ClientRecord) -> Ownership:
-        """Of a client that the owner of an older record knows by that alone."""
+        """Return the ownership of `record` for a former owner that knows the client only by the ID in
+        `old`."""
         return cls(
             client=old.client,
             owner=record.owner,
@@ -133,20 +134,20 @@ class OfferClients(Value, frozen=True, tag=30):
 
 
 class OfferOutcome(IntEnum):
-    """What becomes of an offer."""
+    """The state of an offer at its target."""
 
     ACCEPTED = 1
-    """The client is being installed and told."""
+    """The target is installing and redirecting the client."""
     REFUSED = 2
-    """Nothing was done."""
+    """The target declined, and has done nothing."""
     GAVE_UP = 3
-    """The client did not answer; what was installed is gone. Without an offer, it comes from a taker that
-    leaves the client to an owner that is not dead, or from a gateway that the client speaks to."""
+    """The client did not answer, and the target has removed its SAs. Also sent without an offer, by a standby
+    that leaves the client to a live owner, or by a gateway that receives the client's packets."""
     SERVING = 4
-    """The client answered, and its traffic passes here: the former owner's SAs are needed no more."""
+    """The client answered, and the target carries its traffic. The former owner can delete its SAs."""
     CALLED = 5
-    """Without an offer: a taker told the client to come before it heard that the owner is alive. The client's
-    answer decides; how it ended is said with GAVE_UP or an AnnounceOwnership."""
+    """Sent without an offer: a standby redirected the client before it learned that the owner is alive. The
+    client's answer decides, and the result follows as GAVE_UP or `AnnounceOwnership`."""
 
 
 class OfferAnswer(Value, frozen=True):

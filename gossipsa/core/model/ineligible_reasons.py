@@ -1,7 +1,7 @@
-"""Why a gateway cannot take a client over: a fixed word, and particulars for people.
+"""Why a gateway cannot take a client over: a fixed keyword, and a detail for the operator.
 
-They travel as one text, `no-connection: charon has no connection named 'sales'`. What counts by reason goes
-by the word: there are few, whatever connections and clients are called.
+Both are sent as one text, such as `no-connection: charon has no connection named 'sales'`. Counts and metrics
+use only the keyword, so their number does not depend on the names of connections and clients.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ REASON_CHARACTERS_MAX = 255
 
 
 class IneligibleReason(StrEnum):
-    """The words, as metrics have them."""
+    """The keywords, as they appear in metric labels."""
 
     TRANSPORT_MODE = "transport-mode"
     PPK = "ppk"
@@ -36,23 +36,23 @@ class IneligibleReason(StrEnum):
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
-        """The reason as it is kept and told; what is too long is cut."""
+        """Return the full reason, `keyword: detail`, truncated to `REASON_CHARACTERS_MAX`."""
         text = f"{self.value}: {particulars}"
         return text if len(text) <= REASON_CHARACTERS_MAX else f"{text[: REASON_CHARACTERS_MAX - 3]}..."
 
     @property
     def is_inherent(self) -> bool:
-        """True if it lies in the client: no gateway is better than another."""
+        """True if the cause is a property of the client, so that choosing another replica does not help."""
         return self in (IneligibleReason.TRANSPORT_MODE, IneligibleReason.PPK)
 
     @property
     def summary(self) -> str:
-        """What clients have in common that cannot be moved for it: ends "3 clients ..."."""
+        """A phrase that describes the affected clients. It completes "3 clients ..."."""
         return _SUMMARIES[self]
 
     @classmethod
     def of(cls, reason: str) -> IneligibleReason:
-        """The word of a reason. Whatever begins with none of them is OTHER."""
+        """Return the keyword of a full reason; OTHER if it has no known keyword."""
         word = reason.partition(":")[0]
         return cls(word) if word in _WORDS else cls.OTHER
 
@@ -61,7 +61,7 @@ _WORDS = frozenset(IneligibleReason)
 
 
 def summarise(counts: Mapping[str, int]) -> str:
-    """Says how many clients cannot be moved, and why, from numbers by word.
+    """Describe how many clients cannot fail over and why, given their counts by keyword.
 
     `12 clients cannot fail over: 10 in transport mode ...; 2 whose connection is missing on the standbys`
     """

@@ -1,4 +1,4 @@
-"""Everything that can happen to a gateway's core."""
+"""The inputs: what a driver reports to the core, including the results of effects."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Started(Input, frozen=True):
-    """The driver is ready: join the mesh. Comes once, first."""
+    """The driver is ready, and the core may join the mesh. This is the first input, and comes once."""
 
     expects_seeds: bool = False
     """True if DNS names of seeds are still being resolved. The gateway must then not conclude that it is
@@ -24,18 +24,18 @@ class Started(Input, frozen=True):
 
 
 class TimerDue(Input, frozen=True):
-    """`next_deadline_ns` is reached (or passed: the core sees by how much)."""
+    """`next_deadline_ns` has been reached. The core measures any delay itself."""
 
 
 class DatagramReceived(Input, frozen=True):
-    """Bytes from the mesh's UDP port."""
+    """A UDP packet arrived on the mesh port."""
 
     source: Endpoint
     data: bytes
 
 
 class FrameReceived(Input, frozen=True):
-    """One frame from a mesh stream."""
+    """A frame arrived on a TCP connection of the mesh."""
 
     data: bytes
 
@@ -56,13 +56,13 @@ class ClientDeleted(Input, frozen=True):
 
 
 class IkeDaemonStarted(Input, frozen=True):
-    """The IKE daemon is up: first seen, or again."""
+    """The IKE daemon is running: it was seen for the first time, or is back."""
 
     resumed: bool
     """True if it is the same process as before and still holds its clients."""
     obstacle: str = ""
-    """Why no client of this IKE daemon can fail over, as `IneligibleReason.because` words it; empty if they
-    can."""
+    """Why no client of this IKE daemon can fail over, in the form of `IneligibleReason.because`; empty if
+    they can."""
 
 
 class IkeDaemonStopped(Input, frozen=True):
@@ -70,7 +70,7 @@ class IkeDaemonStopped(Input, frozen=True):
 
 
 class CountersRead(Input, frozen=True):
-    """The kernel's sequence numbers of the CHILD_SAs that the core has told of."""
+    """The kernel's current sequence numbers for the CHILD_SAs that the core knows."""
 
     counters: tuple[SaCounters, ...]
 
@@ -84,14 +84,14 @@ class PacketLimitReached(Input, frozen=True):
 
 
 class ClientInstalled(Input, frozen=True):
-    """`InstallClient` is done: SAs fenced, outbound still blocked."""
+    """`InstallClient` is done: the SAs have their packet limits, and outbound traffic is still blocked."""
 
     client: ClientId
     epoch: Epoch
 
 
 class ClientActivated(Input, frozen=True):
-    """`ActivateClient` is done: traffic flows, the IKE daemon answers."""
+    """`ActivateClient` is done: traffic flows, and the IKE daemon answers the client."""
 
     client: ClientId
     epoch: Epoch
@@ -103,7 +103,7 @@ class ClientRemoved(Input, frozen=True):
     client: ClientId
     epoch: Epoch
     counters: tuple[SaCounters, ...] = ()
-    """The kernel's last numbers of the CHILD_SAs that were deleted, as far as they could be read."""
+    """The final sequence numbers of the deleted CHILD_SAs, as far as they could be read."""
 
 
 class ClientRestored(Input, frozen=True):
@@ -121,27 +121,27 @@ class RouteInherited(Input, frozen=True):
 
 
 class ClientFailed(Input, frozen=True):
-    """An effect for this client failed. The driver has undone what it had begun."""
+    """An effect for this client failed. The driver has rolled back its partial changes."""
 
     client: ClientId
     epoch: Epoch
     reason: str
-    """Fit for a log: no key material."""
+    """Safe to log: it contains no key material."""
     counters: tuple[SaCounters, ...] = ()
-    """Of SAs that were in the kernel for a moment."""
+    """The sequence numbers of SAs that were briefly in the kernel."""
 
 
 class ClientLost(Input, frozen=True):
-    """`RestoreClient` found nothing to go on with: neither kernel nor IKE daemon serve the client."""
+    """`RestoreClient` failed, and neither the kernel nor the IKE daemon serves the client."""
 
     client: ClientId
     epoch: Epoch
     reason: str
-    """As for ClientFailed."""
+    """Safe to log: it contains no key material."""
 
 
 class ClientsAdopted(Input, frozen=True):
-    """Answer to `AdoptClients`: those that IKE daemon and kernel really hold, with their counters."""
+    """The result of `AdoptClients`: the clients that the IKE daemon and kernel have, with their counters."""
 
     clients: tuple[ClientId, ...]
     absent: tuple[ClientId, ...]
@@ -149,19 +149,18 @@ class ClientsAdopted(Input, frozen=True):
 
 
 class ClientsChecked(Input, frozen=True):
-    """Answer to `CheckClients`."""
+    """The result of `CheckClients`."""
 
     reasons: tuple[tuple[ClientId, str], ...]
-    """Why each client could not be taken over here; an empty text if it could. Fit for a log."""
+    """For each client, why it could not be taken over here; empty if it could. Safe to log."""
 
 
 class CapabilitiesChanged(Input, frozen=True):
-    """The IKE daemon has another configuration, or the gateway other addresses: what was found out about
-    clients that could be taken over may not hold any more."""
+    """The IKE daemon's configuration or the gateway's addresses changed, so copies must be checked again."""
 
 
 class AddressesFound(Input, frozen=True):
-    """Where clients reach the IKE daemon now: at most one address of each family."""
+    """The addresses at which clients now reach the IKE daemon: at most one of each family."""
 
     addresses: tuple[IpAddress, ...]
     translated: tuple[IpAddress, ...] = ()
@@ -181,13 +180,13 @@ class Observed(Input, frozen=True):
 
 
 class MeshAddressFound(Input, frozen=True):
-    """Others reach this gateway at another address from now on."""
+    """The address at which other gateways reach this one has changed."""
 
     address: IpAddress
 
 
 class AddressInput(Input, frozen=True):
-    """Base of what happens to service addresses."""
+    """Base of the inputs about service addresses."""
 
 
 class AddressTaken(AddressInput, frozen=True):
@@ -203,26 +202,25 @@ class AddressLeft(AddressInput, frozen=True):
 
 
 class AddressFailed(AddressInput, frozen=True):
-    """What was to be done about an address could not be done."""
+    """`TakeAddress` or `LeaveAddress` failed."""
 
     address: IpAddress
     reason: str
-    """Fit for a log."""
+    """Safe to log."""
 
 
 class AddressesThere(AddressInput, frozen=True):
-    """After the start: service addresses that the host has already. Comes exactly once, before any of them is
-    taken."""
+    """The service addresses that the host already had at the start. Comes once, before any is taken."""
 
     addresses: tuple[IpAddress, ...]
     counters: tuple[int, ...]
-    """Of the epochs under which it took them, in the same order; 0 where it does not know."""
+    """The counter of the epoch under which each address was taken, in the same order; 0 if unknown."""
     pinned: tuple[IpAddress, ...] = ()
-    """As `RememberPins` had them last."""
+    """The addresses of the last `RememberPins`."""
 
 
 class AddressAction(Enum):
-    """What an operator wants of a service address."""
+    """An operator's command for a service address."""
 
     MOVE = "move"
     PIN = "pin"
@@ -230,16 +228,16 @@ class AddressAction(Enum):
 
 
 class AddressRequested(AddressInput, frozen=True):
-    """An operator wants something done about an address that is held here."""
+    """The operator moves, pins or unpins a service address that this gateway holds."""
 
     address: IpAddress
     action: AddressAction
     to: GatewayName = GatewayName("")
-    """Of a move: where to; empty for the first taker."""
+    """The target of a move; empty for the first standby."""
 
 
 class IkeReceived(Input, frozen=True):
-    """A copy of an IKE message that reached the gateway's IKE port, without non-ESP marker."""
+    """A copy of an IKE message that reached the gateway's IKE port, without the non-ESP marker."""
 
     source: Endpoint
     destination: Endpoint
@@ -247,16 +245,16 @@ class IkeReceived(Input, frozen=True):
 
 
 class IkeProbeAnswered(Input, frozen=True):
-    """An IKE daemon gave a sign of life."""
+    """An IKE daemon answered a liveness probe."""
 
     gateway: GatewayName
-    """Who was asked for."""
+    """The gateway that `ProbeIke` named."""
     address: IpAddress
-    """Where: that of a service address may be another gateway's by now."""
+    """The probed address. A service address may have moved to another gateway by now."""
 
 
 class TrustListGiven(Input, frozen=True):
-    """The operator hands over a trust list."""
+    """The operator supplies a trust list."""
 
     trust_list: bytes
 
@@ -271,10 +269,10 @@ class SeedsChanged(Input, frozen=True):
 
 
 class DrainRequested(Input, frozen=True):
-    """The operator has this gateway emptied, or (`draining` false) used again."""
+    """The operator drains this gateway, or puts it back in service if `draining` is false."""
 
     draining: bool
 
 
 class LeaveRequested(Input, frozen=True):
-    """The operator stops this daemon for good: say so to the mesh."""
+    """The operator stops this daemon permanently. The core announces that it leaves the mesh."""

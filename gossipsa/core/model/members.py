@@ -1,4 +1,4 @@
-"""What the parts of the core ask of membership."""
+"""The interface through which the parts of the core query membership. `MeshView` implements it."""
 
 from __future__ import annotations
 
@@ -8,34 +8,34 @@ from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 
 class Members(Protocol):
-    """The other gateways, as membership sees them now."""
+    """The current membership state of the other gateways."""
 
     def is_alive(self, name: GatewayName) -> bool:
-        """Alive and not suspected."""
+        """True if a gateway is alive and not suspected."""
 
     def takes_clients(self, name: GatewayName) -> bool:
-        """Alive, not suspected, fit to keep records, and not being emptied."""
+        """True if a gateway is alive, not suspected, has a capacity above 0, and is not draining."""
 
     def is_draining(self, name: GatewayName) -> bool:
         """True if a gateway, or this one, announces that it is being drained."""
 
     def is_live(self, name: GatewayName) -> bool:
-        """Not known to have failed or left: alive or suspected."""
+        """True if a gateway is alive or suspected, as opposed to failed or left."""
 
     def has_left(self, name: GatewayName) -> bool:
-        """It said goodbye: its clients have stayed with its IKE daemon."""
+        """True if a gateway left the mesh on purpose. Its IKE daemon still serves its clients."""
 
     def live(self) -> tuple[GatewayName, ...]:
-        """All that are live."""
+        """Return the gateways for which `is_live` is true."""
 
     def round_trip_ns(self, name: GatewayName) -> int:
-        """Smoothed, or a default for a gateway that was never measured."""
+        """Return the smoothed round-trip time, or an estimate or default if it was never measured."""
 
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
-        """Where its IKE daemon listens, as it last said."""
+        """Return the IKE addresses that a gateway last published."""
 
     def level(self, name: GatewayName) -> int:
-        """The protocol level of its present boot: see wire/levels.py."""
+        """Return the protocol level of a gateway's current instance: see `wire.levels`."""
 
     def holder(self, name: GatewayName) -> GatewayInstance | None:
-        """Its present boot."""
+        """Return a gateway's current instance; None if the gateway is unknown."""

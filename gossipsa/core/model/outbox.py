@@ -1,4 +1,4 @@
-"""What the parts of the core want done, collected until the composition hands it to the driver."""
+"""Collects the effects and messages of one run, until `Gateway` passes them to the driver."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ StateMessage = (
     | tickets.TellOfFound
     | tickets.AcknowledgeFound
 )
-"""Messages about clients and service addresses; they travel over streams."""
+"""The messages about clients and service addresses. They are sent over TCP."""
 
 
 class Outbox(msgspec.Struct):
@@ -76,5 +76,5 @@ class Outbox(msgspec.Struct):
         detail: str = "",
         count: int = 1,
     ) -> None:
-        """Tells the operator. `event` is a fixed word."""
+        """Emit an event for the operator. `event` is its fixed name."""
         self.effects.append(Report(event=event, gateway=gateway, client=client, detail=detail, count=count))

@@ -1,16 +1,15 @@
-"""The two messages of open doors, which pass where IKE passes and concern no IKE daemon.
+"""The NAT pinhole keepalive and its answer. Both use the IKE ports, and IKE daemons ignore them.
 
-A NAT lets in what answers. So a client's helper (gossipsa/client) knocks at each gateway that would take
-it over: one datagram from the port of the client's IKE daemon, again and again. It says whose it is, since
-a NAT may give the client another address towards every gateway. The gateway that serves the client answers a
-knock with the addresses of the others.
+A NAT admits only replies. The client agent (`gossipsa.client`) therefore sends periodic keepalives to each
+standby, from the port of the client's IKE daemon. A keepalive identifies its client, because a NAT may use
+a different mapping for each gateway. The owner answers a keepalive with the addresses of the standbys.
 
-Both look like a response of INFORMATIONAL, with the SPIs in the wrong order: an IKE daemon finds no such
-IKE_SA, and passes over it without a word. Nothing in them is secret or authentic. Whoever sees IKE packets of
-a client can knock in its name, and gains that the client is called at one address more.
+Both messages look like an INFORMATIONAL response with the SPIs swapped, so an IKE daemon finds no IKE_SA and
+drops them silently. They are neither encrypted nor authenticated. An attacker who sees a client's IKE packets
+can forge a keepalive, but only causes the redirect to be sent to one more address.
 
     | SPI of the responder | SPI of the initiator | 46 | 0x20 | 37 | flags | ESP SPI | length |
-    in an answer then: | type of the first payload | 0 | length | Notify payloads: ADDITIONAL_IP*_ADDRESS |
+    an answer adds: | type of the first payload | 0 | length | Notify payloads: ADDITIONAL_IP*_ADDRESS |
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from gossipsa.ikev2.registry import ExchangeType, NotifyType, PayloadType
 from gossipsa.ipsec.security_association import IkeSpis
 
 GATEWAYS_MAX = 8
-"""Addresses in an answer."""
+"""The maximum number of addresses in an answer."""
 _ADDRESS_TYPES: dict[int, type[IPv4Address | IPv6Address]] = {
     NotifyType.ADDITIONAL_IP4_ADDRESS: IPv4Address,
     NotifyType.ADDITIONAL_IP6_ADDRESS: IPv6Address,
@@ -37,32 +36,32 @@ _ADDRESS_TYPES: dict[int, type[IPv4Address | IPv6Address]] = {
 
 
 class PinholeKeepalive(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Whose way is to be kept open."""
+    """A pinhole keepalive. It identifies the client by its SPIs."""
 
     spis: IkeSpis
     esp_spi: U32
-    """Under which the client sends: its gateway finds it by that."""
+    """The SPI of the client's outbound ESP SA, by which its gateway finds it."""
 
 
 def encode_knock(knock: PinholeKeepalive) -> bytes:
-    """The datagram, without non-ESP marker."""
+    """Encode a keepalive, without the non-ESP marker."""
     return encode_header(_header(knock, is_answer=False, length_bytes=HEADER_BYTES))
 
 
 def decode_knock(data: bytes) -> PinholeKeepalive | None:
-    """None if `data` is anything else."""
+    """Decode a keepalive; None if `data` is not one."""
     return _decode(data, is_answer=False) if len(data) == HEADER_BYTES else None
 
 
 def encode_answer(knock: PinholeKeepalive, addresses: Iterable[IpAddress]) -> bytes:
-    """Where gateways are that would take the client, at most GATEWAYS_MAX of them."""
+    """Encode the answer to a keepalive, with at most `GATEWAYS_MAX` addresses of standbys."""
     first_type, chain = encode_chain([additional_address(each) for each in list(addresses)[:GATEWAYS_MAX]])
     body = GENERIC_HEADER.pack(first_type, 0, GENERIC_HEADER.size + len(chain)) + chain
     return encode_header(_header(knock, is_answer=True, length_bytes=HEADER_BYTES + len(body))) + body
 
 
 def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]] | None:
-    """To which knock, and what; None if `data` is anything else."""
+    """Decode an answer into its keepalive and the standbys' addresses; None if `data` is not one."""
     knock = _decode(data, is_answer=True)
     if knock is None or len(data) < HEADER_BYTES + GENERIC_HEADER.size:
         return None
@@ -87,11 +86,12 @@ def _header(knock: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> H
     return Header(
         spi_i=knock.spis.responder,
         spi_r=knock.spis.initiator,
-        # An IKE daemon that knows mediation (strongSwan's, on Debian) takes others for connectivity checks.
+        # An IKE daemon with mediation support, like Debian's strongSwan, would treat a message with another
+        # payload type as a connectivity check.
         next_payload=PayloadType.SK,
         exchange=ExchangeType.INFORMATIONAL,
         is_initiator=not is_answer,
-        # Nobody answers a response.
+        # An IKE daemon never replies to a response.
         is_response=True,
         message_id=knock.esp_spi,
         length_bytes=length_bytes,

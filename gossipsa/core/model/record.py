@@ -33,28 +33,28 @@ from gossipsa.ipsec.security_association import (
 from gossipsa.wire.codec import Value
 
 REPLICAS_MAX = 64
-"""Holders of one record, those about to be dropped included."""
+"""The maximum number of replicas of one record, including those that are about to be dropped."""
 FORMER_OWNERS_MAX = 8
-"""Names of gateways that a record carries along as takers follow each other."""
+"""The maximum number of former owners that a record lists."""
 RECORD_PARTS_MAX = 4_096
-"""See `ClientRecord.parts`: 256 CHILD_SAs with a dozen selectors each."""
+"""The limit of `ClientRecord.parts`: enough for 256 CHILD_SAs with a dozen selectors each."""
 PART_BYTES_MAX = 1_024
-"""What a part costs of memory at most."""
+"""The most memory that one of `ClientRecord.parts` takes."""
 _PARTS_OF_IKE_SA = 4
 _PARTS_OF_CHILD = 8
 _BYTES_A_PART = 512
 SEQUENCE_MAX = 1 << 62
-"""Far above what changes reach."""
+"""Far above any realistic number of changes."""
 ROUTE_OFFSET_MAX = 1 << 24
 
 _NOBODY = BootId(bytes(BOOT_ID_BYTES))
 
 BROUGHT = 0
-"""Sequence of a record that was made of a client's ticket: any copy of the same epoch is better."""
+"""The sequence of a record that was rebuilt from a ticket. Any copy of the same epoch supersedes it."""
 
 Sequence = Annotated[int, Meta(ge=0, le=SEQUENCE_MAX)]
 Version = tuple[Epoch, int]
-"""(epoch, sequence): complete, as an epoch has one writer. The higher one wins."""
+"""(epoch, sequence). The higher version wins. The order is total, because each epoch has one writer."""
 
 
 class KeyNumbers(Value, frozen=True):
@@ -107,9 +107,9 @@ class ClientRecord(Value, frozen=True):
 
     @property
     def parts(self) -> int:
-        """Values in it, by what they cost of memory at most: what bounds a store of records.
+        """The record's size in units of at most `PART_BYTES_MAX` of memory. It bounds the record store.
 
-        Counters count with their CHILD_SAs, so that an update of them changes nothing.
+        Counters are included in the size of their CHILD_SAs, so a counter update does not change the result.
         """
         parts = len(self.keys) + len(self.replicas) + len(self.former_owners)
         for ike_sa in self.state.ike_sas:
@@ -120,7 +120,7 @@ class ClientRecord(Value, frozen=True):
 
     @property
     def is_sound(self) -> bool:
-        """True if every CHILD_SA has numbers and an IKE_SA that its keys follow from, and none too much."""
+        """True if every CHILD_SA has its `KeyNumbers` and parent IKE_SA, and the size limits are kept."""
         spis = {key.outbound_spi for key in self.keys}
         ike_spis = [ike_sa.spis for ike_sa in self.state.ike_sas]
         return (
@@ -134,9 +134,10 @@ class ClientRecord(Value, frozen=True):
 
     @property
     def obeyed(self) -> SentRequest | None:
-        """How far the client had come when it last obeyed its owner: the message ID after that of the
-        redirect which it answered, or the first one of an IKE_SA that it made with the owner. None if it is
-        not known."""
+        """The message ID that the client expected next when it last confirmed this owner; None if unknown.
+
+        That is the ID after the redirect which it answered, or 0 on an IKE_SA that it made with this owner.
+        """
         current, last = self.state.ike_sa.spis, self.last_redirect
         if last is not None and last.spis == current:
             return SentRequest(spis=current, message_id=last.message_id + 1)
@@ -150,7 +151,7 @@ class ClientRecord(Value, frozen=True):
 
     @property
     def is_brought(self) -> bool:
-        """True if the client brought it itself: nobody else need have heard of it."""
+        """True if the record was rebuilt from the client's ticket, so other gateways may not know it."""
         return self.sequence == BROUGHT
 
     @property
@@ -158,7 +159,10 @@ class ClientRecord(Value, frozen=True):
         return self.state.ike_sa.virtual_addresses
 
     def as_brought(self) -> ClientRecord:
-        """As a ticket has it: nobody has numbers of its keys. They are replaced before anything is sent."""
+        """Return the record as a ticket yields it: no gateway has sequence numbers for its keys.
+
+        The CHILD_SAs must therefore be rekeyed before anything is sent.
+        """
         creator = GatewayInstance(self.owner, _NOBODY)
         keys = (
             KeyNumbers(outbound_spi=child.outbound_spi, creator=creator, ceiling=SHARED_FIRST - 1)
@@ -167,21 +171,21 @@ class ClientRecord(Value, frozen=True):
         return msgspec.structs.replace(self, sequence=BROUGHT, keys=tuple(keys), replicas=(), counters=())
 
     def succeeded_by(self, owner: GatewayName, epoch: Epoch) -> ClientRecord:
-        """The record as its taker owns it."""
+        """Return the record as the new owner has it after a takeover."""
         former = [name for name in dict.fromkeys((self.owner, *self.former_owners)) if name != owner]
         return msgspec.structs.replace(
             self, owner=owner, epoch=epoch, sequence=1, former_owners=tuple(former[:FORMER_OWNERS_MAX])
         )
 
     def ceiling_of(self, outbound_spi: int) -> int:
-        """The ceiling of a key; 0 for one that is not in the record."""
+        """Return the ceiling of a key; 0 if the key is not in the record."""
         for key in self.keys:
             if key.outbound_spi == outbound_spi:
                 return key.ceiling
         return 0
 
     def with_counters(self, counters: tuple[SaCounters, ...]) -> ClientRecord:
-        """The record with newer counters; a number never goes back."""
+        """Return the record with newer counters merged in. Older counters are ignored."""
         children = self.state.children
         if (
             follows(self.counters, counters)
@@ -195,7 +199,7 @@ class ClientRecord(Value, frozen=True):
         return msgspec.structs.replace(self, counters=newer_counters(known, newer))
 
     def with_ceilings(self, ceilings: Mapping[int, int]) -> ClientRecord:
-        """The record with higher ceilings, given by outbound SPI; a ceiling never goes down."""
+        """Return the record with raised ceilings, given by outbound SPI. A ceiling is never lowered."""
         keys = [
             KeyNumbers(outbound_spi=key.outbound_spi, creator=key.creator, ceiling=ceiling)
             if (ceiling := ceilings.get(key.outbound_spi, 0)) > key.ceiling
@@ -212,7 +216,7 @@ class ClientRecord(Value, frozen=True):
 
 
 def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> bool:
-    """True for what comes each second of nearly every client: newer numbers of its one CHILD_SA."""
+    """Return True for the common update: the client has one CHILD_SA, and its counters have not gone back."""
     if len(known) != 1 or len(counters) != 1:
         return False
     old, new = known[0], counters[0]
@@ -220,12 +224,12 @@ def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> 
 
 
 def received_by(counters: tuple[SaCounters, ...]) -> int:
-    """Sum of the highest numbers received on a client's SAs: grows while it sends."""
+    """Return the sum of the highest received sequence numbers. It grows while the client sends."""
     return counters[0].received if len(counters) == 1 else sum(entry.received for entry in counters)
 
 
 def newer_counters(known: dict[int, SaCounters], counters: Iterable[SaCounters]) -> tuple[SaCounters, ...]:
-    """Known counters, by outbound SPI, with newer ones in their place; a number never goes back."""
+    """Merge `counters` into `known`, which is keyed by outbound SPI. Older counters are ignored."""
     merged = dict(known)
     for entry in counters:
         old = merged.get(entry.outbound_spi)

@@ -1,4 +1,4 @@
-"""What owners and replicas say to each other about records."""
+"""The messages between owners and replicas: records, counters, eligibility, recovery and audits."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from gossipsa.wire.codec import Value
 
 SALT_BYTES = 8
 CELLS_MAX = 16_384
-"""Cells of one audit: enough for some ten thousand differing records."""
+"""The maximum number of IBLT cells in one audit: enough for about 10,000 differing records."""
 SYMBOLS_A_MESSAGE_MAX = 4_096
 
 Salt = Annotated[bytes, Meta(min_length=SALT_BYTES, max_length=SALT_BYTES)]
@@ -35,7 +35,7 @@ Item = TypeVar("Item")
 def in_parts(
     items: list[Item] | tuple[Item, ...], items_max: int = CLIENTS_A_MESSAGE_MAX
 ) -> Iterator[tuple[Item, ...]]:
-    """A list of any length, as several that have a message each."""
+    """Split a list into chunks that each fit into one message."""
     for start in range(0, len(items), items_max):
         yield tuple(items[start : start + items_max])
 
@@ -142,7 +142,7 @@ class EligibilityVerdict(Value, frozen=True):
     epoch: Epoch
     """The epoch of the record that was checked."""
     reason: Annotated[str, Meta(max_length=REASON_CHARACTERS_MAX)]
-    """Empty if the takeover is possible, otherwise a reason from obstacles.py."""
+    """Empty if the takeover is possible, otherwise a reason from ineligible_reasons.py."""
     is_unchecked: bool = False
     """True if the replica could not check yet. It keeps the copy, which does not count as protection."""
 

@@ -1,8 +1,8 @@
-"""Requests that gateways sent a client on its IKE_SA, and which of two gateways it obeyed last.
+"""Identifies IKE requests to a client, to decide which of two gateways the client confirmed last.
 
-Each side of an IKE_SA takes every message ID of the other one once (RFC 7296 section 2.2). So of two
-redirects that a client answered on one IKE_SA, the one with the higher message ID came later, whatever the
-gateways that sent them know of each other.
+A peer accepts each message ID on an IKE_SA only once (RFC 7296 section 2.2). Of two redirects that a client
+answered on one IKE_SA, the one with the higher message ID is therefore the later one, even if their senders
+know nothing of each other.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ class SentRequest(Value, frozen=True):
 
 
 def obeyed_later(theirs: SentRequest | None, ours: SentRequest | None) -> bool | None:
-    """True if a client obeyed another gateway after us; None if that cannot be told.
+    """Return True if the client confirmed the other gateway after this one; None if that is undecidable.
 
     Args:
-        theirs: how far the client had come when it last obeyed the other gateway: `ClientRecord.obeyed`.
-        ours: the same of this gateway.
+        theirs: `ClientRecord.obeyed` of the other gateway.
+        ours: `ClientRecord.obeyed` of this gateway.
     """
     if theirs is None or ours is None or theirs == ours or theirs.spis != ours.spis:
-        # A newer IKE_SA says nothing: a gateway that stood still may have answered a rekey late.
+        # A newer IKE_SA proves nothing: a stalled gateway may have answered a rekey late.
         return None
     return theirs.message_id > ours.message_id

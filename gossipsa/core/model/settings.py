@@ -1,4 +1,4 @@
-"""Settings of the core, as frozen values. `config.py` reads them from the operator's file.
+"""The settings of the core, as frozen values. `daemon.config` reads them from the configuration file.
 
 The first paragraph of each field's docstring is its description in docs/reference/settings.md.
 """
@@ -185,7 +185,7 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.own or self.takes)
 
     def can_hold(self, address: IpAddress) -> bool:
-        """True if the address belongs here, or may be taken here."""
+        """Return True if this gateway is the address's home gateway or one of its standbys."""
         return address in self.own or any(address in network for network in self.takes)
 
 

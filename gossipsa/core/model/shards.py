@@ -1,7 +1,8 @@
-"""Shards: the clients of one owner, cut into parts that are placed as a whole.
+"""Shards: groups of one owner's clients that share the same replicas.
 
-A shard is the owner and a number below SHARD_COUNT. The number follows from the client's id, salted with the
-owner's name: a client whose id was chosen to be alone in its shard at one gateway is not so at the next.
+A shard is identified by its owner and a number below `SHARD_COUNT`. The number is a hash of the client ID,
+keyed with the owner's name, so an ID that was chosen to be alone in its shard at one gateway is not alone at
+the next.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 SHARD_COUNT = 256
 
 ShardMap = tuple[tuple[GatewayInstance, ...], ...]
-"""For each shard of an owner who keeps its records, in the order in which they take over."""
+"""The replicas of each shard of one owner, in takeover order."""
 
 NOWHERE: ShardMap = ((),) * SHARD_COUNT
 
 
 def shard_of(client: ClientId, *, owner: GatewayName) -> int:
-    """The shard of an owner's client: 0 to SHARD_COUNT - 1."""
+    """Return the number of a client's shard at this owner: 0 to `SHARD_COUNT` - 1."""
     digest = _salted(owner).copy()
     digest.update(client)
     return digest.digest()[0] % SHARD_COUNT

@@ -1,15 +1,15 @@
-"""A ticket: what a gateway needs to go on with a client, sealed for those gateways that may.
+"""The ticket format: a client's state, encrypted for the gateways that may take the client over.
 
-Each of them gave the client's gateway a key for that, within their session (`messages.py`). So a ticket
-shows who wrote it, and to open one takes no public-key operation. One seed opens the ticket; it is sealed
-with every one of those keys:
+Each of those gateways has given the owner a symmetric key over their session (`ticket_messages`). A ticket
+therefore authenticates its writer, and opening it needs no public-key operation. The body is encrypted under
+a random seed, and the seed under each gateway's key:
 
-    | salt 16 | number of gateways 1 | for each: name of the key 4, seed and tag 32 | sealed body |
+    | salt 16 | number of gateways 1 | for each: name of the key 4, seed and tag 32 | encrypted body |
 
-The seeds are bound to the body. So no gateway that can open a ticket can make another one of it.
+Each encrypted seed is bound to the body, so a gateway that can open a ticket cannot alter it for the others.
 
-The body has the IKE_SA as a record has it. Of CHILD_SAs it has no keys: they get random ones that nobody ever
-sends under, and are rekeyed before a packet passes.
+The body has the IKE_SA as a record does, but no CHILD_SA keys. The CHILD_SAs are installed with random keys
+that are never used, and are rekeyed before any traffic passes.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ KEY_NAME_BYTES = 4
 SALT_BYTES = 16
 SEED_BYTES = 16
 CHILDREN_MAX = 16
-"""Far more than fit."""
+"""Far more than fit into a ticket."""
 
 
 _SLOT_BYTES = KEY_NAME_BYTES + SEED_BYTES + TAG_BYTES
@@ -62,7 +62,7 @@ class TicketKey(Value, frozen=True):
 
 
 class TicketChild(Value, frozen=True):
-    """A `ChildSa` without what makes its keys."""
+    """A `ChildSa` without its key material."""
 
     name: Name
     inbound_spi: U32
@@ -78,16 +78,16 @@ class TicketChild(Value, frozen=True):
 
 
 class TicketBody(Value, frozen=True):
-    """Who the client is. Its owner, with its boot, is who wrote the ticket."""
+    """The plaintext of a ticket. The owner is not included: it is the instance that wrote the ticket."""
 
     helper: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
-    """Public key of the one who may bring it."""
+    """The public key of the client agent that may present the ticket."""
     client: SentClient
     epoch: Annotated[int, Meta(ge=0, le=EPOCH_COUNTER_MAX)]
     ike_sa: IkeSa
     children: Annotated[tuple[TicketChild, ...], Meta(max_length=CHILDREN_MAX)]
     home: Annotated[GatewayName, Meta(max_length=64)] = GatewayName("")
-    """Empty if that is the owner."""
+    """Empty if the home gateway is the owner."""
     former_owners: Annotated[tuple[SentName, ...], Meta(max_length=FORMER_OWNERS_MAX)] = ()
     last_redirect: SentRequest | None = None
     first_untaken: SentRequest | None = None
@@ -97,7 +97,7 @@ _DECODER: Decoder[TicketBody] = Decoder(TicketBody)
 
 
 def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
-    """What a ticket says of a client; None for one that could not be served by it."""
+    """Return the ticket body for a client; None if the client could not fail over with a ticket."""
     state = record.state
     if state.uncarried or len(state.children) > CHILDREN_MAX or any(child.ipcomp for child in state.children):
         return None
@@ -120,12 +120,12 @@ def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
 def record_of(
     body: TicketBody, *, owner: GatewayInstance, remote: Endpoint, entropy: Callable[[int], bytes]
 ) -> ClientRecord:
-    """The record that a ticket stands for: nobody has numbers of its keys.
+    """Rebuild a client's record from a ticket. No gateway has sequence numbers for its keys.
 
     Args:
-        owner: who wrote the ticket.
-        remote: where the client is now.
-        entropy: for keys that are never used.
+        owner: the instance that wrote the ticket.
+        remote: the client's current endpoint.
+        entropy: the source of the placeholder CHILD_SA keys, which are never used.
     """
     ike_sa = msgspec.structs.replace(body.ike_sa, remote=remote)
     children = tuple(
@@ -155,13 +155,13 @@ def record_of(
 def write_ticket(
     body: TicketBody, keys: Sequence[TicketKey], *, salt: bytes, seed: bytes
 ) -> tuple[bytes, int] | None:
-    """Seals a ticket for as many of these gateways as have room in it, the first ones first.
+    """Encrypt a ticket for as many of `keys` as fit, in their order.
 
     Args:
-        salt, seed: SALT_BYTES and SEED_BYTES fresh random ones.
+        salt, seed: fresh random values of `SALT_BYTES` and `SEED_BYTES`.
 
     Returns:
-        The ticket, and for how many it is; None if it does not even fit for one.
+        The ticket and the number of keys that open it; None if not even one fits.
     """
     sealed = seal(_derived(seed, salt), 0, encode(body), associated=salt)
     room = (TICKET_BYTES_MAX - SALT_BYTES - 1 - len(sealed)) // _SLOT_BYTES
@@ -176,10 +176,10 @@ def write_ticket(
 def open_ticket(
     ticket: bytes, find: Callable[[bytes], tuple[GatewayInstance, Secret] | None]
 ) -> tuple[GatewayInstance, TicketBody] | None:
-    """Who wrote a ticket, and what it says; None if it is not for us, or none.
+    """Decrypt a ticket, and return its writer and body; None if it is invalid or not for this gateway.
 
     Args:
-        find: to whom we gave a key of this name, and the key.
+        find: given a key's name, returns the instance to which this gateway gave that key, and the key.
     """
     salt, slots = ticket[:SALT_BYTES], ticket[SALT_BYTES : SALT_BYTES + 1]
     end = SALT_BYTES + 1 + int.from_bytes(slots, "big") * _SLOT_BYTES

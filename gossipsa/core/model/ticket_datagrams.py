@@ -1,24 +1,24 @@
-"""What a client's helper and gateways say to each other about tickets.
+"""The messages about tickets between a client agent and gateways.
 
-The datagrams pass where IKE passes and concern no IKE daemon, as those of open doors do
-(core/model/pinhole_datagrams.py):
+Like pinhole keepalives (`pinhole_datagrams`), they use the IKE ports, and IKE daemons ignore them:
 
     | SPI of the responder | SPI of the initiator | 46 | 0x20 | 37 | flags | ESP SPI | length |
     | kind | 0 | length | body |
 
-The body is MessagePack. Between a client and the gateway that serves it, it is sealed: a nonce stands in
-front, and the key follows from the ESP keys under which the client sends. Both have those, and nobody else
-has: no local user of the client, no host of the network behind it.
+The body is MessagePack. Between the agent and the owner it is encrypted and preceded by a nonce. The key is
+derived from the client's outbound ESP keys, which neither a local user of the client nor a host behind it
+knows.
 
-    client -> its gateway      Fetch         sealed    every minute, and when something changes
-    client <- its gateway      Issued        sealed    the ticket, and where it can be used
-    client <- its gateway      Outdated      sealed    fetch another one now
-    client -> another gateway  StandBy                 a knock that says by whom the client is served
-    client <- another gateway  BringTicket             that one is dead or unknown: here is a cookie
-    client -> another gateway  Resume                  the ticket, and a signature over the cookie
-    client <- another gateway  Outcome                 whether the client will be called
+    agent -> owner    FetchTicket  encrypted  every minute, and after a change
+    agent <- owner    Issued       encrypted  the ticket, and the gateways that can open it
+    agent <- owner    Outdated     encrypted  fetch a new ticket now
+    agent -> standby  StandBy                 a pinhole keepalive that names the owner
+    agent <- standby  BringTicket             the owner is dead or unknown; carries a cookie
+    agent -> standby  Resume                  the ticket, and a signature over the cookie
+    agent <- standby  Outcome                 whether the client will be redirected
 
-Nothing that is not sealed is believed: who is called, answers under the keys of its IKE_SA or not at all.
+Cleartext messages are not trusted. A failover completes only when the client answers the redirect under the
+keys of its IKE_SA.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.signing import SIGNATURE_BYTES, SIGNING_KEY_BYTES, Domain, SigningKey, is_signed
 
 TICKET_BYTES_MAX = 1_100
-"""So that every datagram with one fits into an Ethernet frame."""
+"""Small enough that every datagram with a ticket fits into an Ethernet frame."""
 NONCE_BYTES = 24
 COOKIE_BYTES = 16
 MARK_BYTES = 8
@@ -54,19 +54,19 @@ _KEY_BYTES = 32
 _LABEL = b"gossipsa tickets 1"
 
 Mark = Annotated[bytes, Meta(min_length=MARK_BYTES, max_length=MARK_BYTES)]
-"""Stands for the name of a gateway."""
+"""A hash of a gateway's name: see `mark_of`."""
 Cookie = Annotated[bytes, Meta(min_length=COOKIE_BYTES, max_length=COOKIE_BYTES)]
 Edition = Annotated[bytes, Meta(max_length=EDITION_BYTES)]
 Ticket = Annotated[bytes, Meta(max_length=TICKET_BYTES_MAX)]
 
 
 class FetchTicket(Value, frozen=True):
-    """Client to the gateway that serves it: may I have a ticket?"""
+    """Client agent to owner: requests a ticket."""
 
     key: Annotated[bytes, Meta(min_length=SIGNING_KEY_BYTES, max_length=SIGNING_KEY_BYTES)]
-    """Public Ed25519 key of the helper: the ticket is of use to nobody else."""
+    """The agent's Ed25519 public key. Only this agent can use the ticket."""
     edition: Edition = b""
-    """Of the ticket that it has, if any."""
+    """The edition of the ticket that the agent has, if any."""
 
 
 class Place(Value, frozen=True):
@@ -77,53 +77,53 @@ class Place(Value, frozen=True):
 
 
 class Issued(Value, frozen=True):
-    """Answer to Fetch."""
+    """Response to `FetchTicket`."""
 
     owner: Mark
     """The gateway that serves the client."""
     edition: Edition
-    """Changes with whatever matters in the ticket. Empty if there can be none."""
+    """Changes whenever the ticket's relevant content changes. Empty if no ticket can be issued."""
     lifetime_s: U32
-    """How long the ticket can be used from now on."""
+    """The ticket's remaining lifetime."""
     places: Annotated[tuple[Place, ...], Meta(max_length=GATEWAYS_MAX)]
-    """Where, the nearest first; all of the client's address family."""
+    """The gateways that can open the ticket, nearest first, with addresses of the client's family."""
     ticket: Ticket = b""
-    """Empty if the helper has this edition."""
+    """Empty if the agent already has this edition."""
     reason: Annotated[str, Meta(max_length=255)] = ""
-    """Why there is no ticket, in words for a log."""
+    """Why no ticket was issued, as text for the agent's log."""
     has_copies: bool = False
-    """True if other gateways can go on with the client by themselves: the ticket is for when they cannot."""
+    """True if replicas can take the client over by themselves. The ticket is then only a fallback."""
 
 
 class Outdated(Value, frozen=True):
-    """The gateway that serves a client, unasked: there is a better ticket, fetch it."""
+    """Owner to client agent, unsolicited: a newer ticket is available."""
 
 
 class StandBy(Value, frozen=True):
-    """Client to a gateway at which its ticket can be used, in place of a knock: ask me for my ticket if the
-    gateway that serves me is dead."""
+    """Client agent to a gateway that can open its ticket, instead of a pinhole keepalive: asks that gateway
+    to request the ticket if the owner is dead."""
 
     owner: Mark
-    """As Issued named it."""
+    """The value of `Issued.owner`."""
     has_copies: bool = False
-    """As Issued had it."""
+    """The value of `Issued.has_copies`."""
     insists: bool = False
-    """True if that gateway does not answer Fetch: it may have begun anew, and know nothing of the client."""
+    """True if the owner does not answer `FetchTicket`. It may have restarted and forgotten the client."""
     padding: bytes = bytes(24)
-    """An answer is no longer than the question: nobody is flooded in another's name."""
+    """Makes the request at least as long as its response, which prevents amplification attacks."""
 
 
 class BringTicket(Value, frozen=True):
-    """Another gateway to a client: yours is dead, or unknown here."""
+    """Standby to client agent: the owner is dead or unknown, so present the ticket."""
 
     gateway: Mark
-    """The one that asks."""
+    """The sender of this message."""
     cookie: Cookie
-    """Holds for the address from which the client spoke, for about half a minute."""
+    """Valid for the client's source address, for about 30 s."""
 
 
 class Resume(Value, frozen=True):
-    """Answer to BringTicket."""
+    """Response to `BringTicket`: presents the ticket."""
 
     cookie: Cookie
     signature: Annotated[bytes, Meta(min_length=SIGNATURE_BYTES, max_length=SIGNATURE_BYTES)]
@@ -132,36 +132,36 @@ class Resume(Value, frozen=True):
 
 
 class Result(IntEnum):
-    """What becomes of a ticket that was brought."""
+    """A gateway's decision on a presented ticket."""
 
     CALLING = 1
-    """The client is being taken over: its IKE daemon will be called. Nothing else is to be done."""
+    """The client is being taken over, and its IKE daemon will get a redirect. The agent need do no more."""
     OWNER_LIVES = 2
-    """The gateway that serves the client is alive, or another one has it by now."""
+    """The owner is alive, or another gateway has taken the client over."""
     BAD_COOKIE = 3
-    """It is too old, or the client's address changed. A new one is in `BringTicket`, sent after this."""
+    """The cookie has expired, or the client's address changed. A `BringTicket` with a new one follows."""
     UNKNOWN = 4
-    """The ticket cannot be opened here, or was issued to another helper: it is of no use at this gateway."""
+    """This gateway cannot open the ticket, or the ticket was issued to another agent."""
     UNFIT = 5
-    """The client cannot be served here."""
+    """This gateway cannot serve the client."""
     BUSY = 6
-    """Too many come at once: the same again after a second or more."""
+    """Too many tickets are being presented. The agent should retry after a second or more."""
 
 
 class Outcome(Value, frozen=True):
-    """Answer to Resume."""
+    """Response to `Resume`."""
 
     cookie: Cookie
-    """As in Resume: it tells that whoever answers has seen that."""
+    """The cookie from `Resume`. It shows that the sender has seen that message."""
     result: Annotated[int, Meta(ge=0, le=255)]
-    """A `Result`; one that is unknown means that the ticket is of no use here."""
+    """A `Result`. An unknown value means that the ticket is of no use at this gateway."""
 
 
 SealedMessage = FetchTicket | Issued | Outdated
 ClearMessage = StandBy | BringTicket | Resume | Outcome
 
 _KINDS: dict[int, type[SealedMessage | ClearMessage]] = {
-    # Of the numbers for private use.
+    # These payload types are in IKEv2's range for private use.
     200: FetchTicket,
     201: Issued,
     202: StandBy,
@@ -179,44 +179,44 @@ _DECODERS: dict[type, Decoder[SealedMessage | ClearMessage]] = {
 
 
 class TicketDatagram(msgspec.Struct, frozen=True, gc=False):
-    """One of those above, not opened yet."""
+    """A ticket datagram whose body has not been decrypted or decoded yet."""
 
     about: PinholeKeepalive
-    """The client: its IKE_SA, and the SPI under which it sends."""
+    """Identifies the client by its IKE_SA and its outbound ESP SPI."""
     kind: type[SealedMessage | ClearMessage]
     head: bytes
     body: bytes
 
     @property
     def is_from_client(self) -> bool:
-        """False for what gateways say."""
+        """True if this kind of message is sent by the client agent, False if by a gateway."""
         return self.kind in _FROM_CLIENT
 
 
 def channel_key(encryption_key: bytes, integrity_key: bytes) -> Secret:
-    """The key between a client and the gateway that serves it.
+    """Derive the key that protects messages between a client agent and the owner.
 
     Args:
-        encryption_key, integrity_key: of the ESP SA under which the client sends, as the kernel has them:
-            with the salt, if there is one; no integrity key with an AEAD cipher.
+        encryption_key, integrity_key: the keys of the client's outbound ESP SA, as the kernel has them. The
+            encryption key includes any salt. The integrity key is empty for an AEAD cipher.
     """
     extracted = hmac.digest(_LABEL, encryption_key + integrity_key, hashlib.sha256)
     return Secret(hmac.digest(extracted, _LABEL + b"\x01", hashlib.sha256))
 
 
 def mark_of(gateway: GatewayName) -> bytes:
-    """By which gateways are known to helpers: names stay within the mesh."""
+    """Return the hash by which client agents know a gateway, so that its name stays within the mesh."""
     return hashlib.blake2b(gateway.encode(), digest_size=MARK_BYTES, person=b"gossipsa mark").digest()
 
 
 def encode_clear(about: PinholeKeepalive, message: ClearMessage) -> bytes:
-    """The datagram, without non-ESP marker."""
+    """Encode a cleartext datagram, without the non-ESP marker."""
     body = encode(message)
     return _head(about, type(message), len(body)) + body
 
 
 def seal(about: PinholeKeepalive, message: SealedMessage, *, key: Secret, nonce: bytes) -> bytes:
-    """The datagram, without non-ESP marker. `nonce`: NONCE_BYTES random ones."""
+    """Encode an encrypted datagram, without the non-ESP marker. `nonce` is `NONCE_BYTES` random bytes."""
     plain = encode(message)
     head = _head(
         about, type(message), NONCE_BYTES + len(plain) + bindings.crypto_aead_xchacha20poly1305_ietf_ABYTES
@@ -225,7 +225,7 @@ def seal(about: PinholeKeepalive, message: SealedMessage, *, key: Secret, nonce:
 
 
 def peek_datagram(data: bytes) -> TicketDatagram | None:
-    """None if `data` is anything else."""
+    """Parse the headers of a ticket datagram; None if `data` is not one."""
     try:
         header = decode_header(data)
     except IkeMessageError:
@@ -251,13 +251,13 @@ def peek_datagram(data: bytes) -> TicketDatagram | None:
 
 
 def open_clear(datagram: TicketDatagram) -> ClearMessage | None:
-    """None if it is malformed, or a sealed one."""
+    """Decode a cleartext message; None if it is malformed, or of an encrypted kind."""
     message = None if datagram.kind in _SEALED else _decoded(datagram.kind, datagram.body)
     return None if isinstance(message, SealedMessage) else message
 
 
 def open_sealed(datagram: TicketDatagram, *, key: Secret) -> SealedMessage | None:
-    """None if it was not sealed with this key."""
+    """Decrypt and decode a message; None if it is malformed or was not encrypted with this key."""
     nonce, sealed = datagram.body[:NONCE_BYTES], datagram.body[NONCE_BYTES:]
     if datagram.kind not in _SEALED or len(sealed) < bindings.crypto_aead_xchacha20poly1305_ietf_ABYTES:
         return None
@@ -270,13 +270,14 @@ def open_sealed(datagram: TicketDatagram, *, key: Secret) -> SealedMessage | Non
 
 
 def sign_resume(key: SigningKey, *, asked: BringTicket, ticket: bytes) -> Resume:
-    """What the helper answers. `asked.gateway` has to be the mark of the place that asks, by its address."""
+    """Build the agent's signed `Resume`. The caller must check `asked.gateway` against the sender's
+    `Place`."""
     signature = key.sign(Domain.RESUME, asked.cookie + asked.gateway + ticket)
     return Resume(cookie=asked.cookie, signature=signature, ticket=ticket)
 
 
 def is_signed_resume(resume: Resume, *, gateway: bytes, key: bytes) -> bool:
-    """True if the helper with this public key wants to be resumed by the gateway with this mark."""
+    """Return True if the agent with this public key signed `resume` for the gateway with this mark."""
     return is_signed(key, Domain.RESUME, resume.cookie + gateway + resume.ticket, resume.signature)
 
 

@@ -1,5 +1,4 @@
-"""What gateways say to each other where clients hold their own state: keys for tickets travel within their
-sessions."""
+"""The messages between gateways about tickets: ticket keys, and clients found after a restart."""
 
 from __future__ import annotations
 

@@ -147,7 +147,7 @@ def test_answer_that_nobody_asked_for_is_refused() -> None:
     (call,) = a.tick(0)
     b.introductions.hear_introduction(call.data, HERE, now_ns=0)
     (answer,) = b.sent()
-    with pytest.raises(IntroductionError, match="nobody asked"):
+    with pytest.raises(IntroductionError, match="unsolicited answer"):
         c.introductions.hear_answer(answer.data, THERE, now_ns=0)
 
 
