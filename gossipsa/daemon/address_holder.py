@@ -1,4 +1,4 @@
-"""Has the host hold and give up service addresses as the core wants it."""
+"""Adds and removes service addresses on the host, as the core's effects request."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
 if TYPE_CHECKING:
-    # Loads pyroute2, which the in-memory kernel does without.
+    # Imported only for typing: these modules load pyroute2, which the in-memory kernel does not need.
     from gossipsa.backends.addresses.backend import AddressBackend
     from gossipsa.backends.addresses.client_packets import ClientPackets
     from gossipsa.backends.addresses.host import PlacedAddress
@@ -26,19 +26,21 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 LOOK_INTERVAL_S = 2.0
-"""A link that goes down takes IPv6 addresses along, and what configures it removes those it does not know."""
+"""How often held addresses are verified. A link that goes down loses its IPv6 addresses, and network
+managers remove addresses that they do not know.
+"""
 _EARLIER_BOOT = BootId(bytes(BOOT_ID_BYTES))
 
 
 class AddressHolder:
-    """One step an address at a time; addresses do not wait for each other.
+    """Applies address effects, one at a time for each address. Different addresses proceed concurrently.
 
     Args:
-        listed: addresses of the host that may be service addresses.
-        fixed: the gateway's own ones, which never move.
-        tell: takes inputs for the core; may wait.
-        packets: hears clients that are waited for.
-        pinned: by the operator, at an earlier boot.
+        listed: returns the host's addresses that may be service addresses.
+        fixed: returns the gateway's own addresses, which never move.
+        tell: passes an input to the core; may block.
+        packets: watches for packets from the clients that the core is waiting for.
+        pinned: the addresses that the operator pinned during an earlier instance.
     """
 
     def __init__(
@@ -68,7 +70,7 @@ class AddressHolder:
         self._changed = trio.Event()
 
     def submit(self, effect: AddressEffect) -> None:
-        """Never waits. What is wanted last counts."""
+        """Queue an effect, replacing any pending one for the same address. Never blocks."""
         if isinstance(effect, ListenForClients):
             if self._packets is not None:
                 self._packets.listen(effect)
@@ -77,10 +79,10 @@ class AddressHolder:
         self._changed.set()
 
     async def run(self) -> None:
-        """Carry out until cancelled."""
-        found = {placed.address: placed.counter for placed in await self._find_there()}
+        """Report the service addresses already on the host, then apply effects until cancelled."""
+        found = {placed.address: placed.counter for placed in await self._find_present()}
         for address, counter in found.items():
-            # As the core counts one that somebody else added.
+            # The same epoch that the core assigns to an address that it did not add.
             self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
         await self._tell(
             AddressesThere(addresses=tuple(found), counters=tuple(found.values()), pinned=self._pinned)
@@ -88,7 +90,7 @@ class AddressHolder:
         async with trio.open_nursery() as nursery:
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)
-            nursery.start_soon(self._put_back)
+            nursery.start_soon(self._restore_missing)
             while True:
                 for address in [each for each in self._wanted if each not in self._busy]:
                     self._busy[address] = None
@@ -96,18 +98,18 @@ class AddressHolder:
                 await self._changed.wait()
                 self._changed = trio.Event()
 
-    async def _find_there(self) -> tuple[PlacedAddress, ...]:
-        """Service addresses that an earlier boot left, or that came at the host's start."""
+    async def _find_present(self) -> tuple[PlacedAddress, ...]:
+        """Find the service addresses left by an earlier instance, or added when the host booted."""
         try:
             fixed = self._fixed()
             candidates = [each for each in await self._listed() if self._settings.can_hold(each)]
             return await self._means.there(each for each in candidates if each not in fixed)
         except GossipsaError:
-            # Whatever is there will be found when it is taken.
+            # An address missed here is found when it is next taken.
             return ()
 
-    async def _put_back(self) -> None:
-        """Takes again what somebody else took away from the host: clients go on speaking to it."""
+    async def _restore_missing(self) -> None:
+        """Restore held addresses that another program has removed, since clients still send to them."""
         while True:
             await trio.sleep(LOOK_INTERVAL_S)
             if not self._held:
@@ -146,7 +148,7 @@ class AddressHolder:
         self._changed.set()
 
     async def _announce(self, address: IpAddress) -> None:
-        """Tells the network again, some times."""
+        """Repeat the announcement of a newly taken address, on the backend's schedule."""
         with trio.CancelScope() as scope:
             self._announcing[address] = scope
             started_s = trio.current_time()

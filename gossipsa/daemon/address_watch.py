@@ -1,5 +1,4 @@
-"""The host's addresses: tells the core where clients and other gateways reach this one when that changes, and
-has the host hold service addresses as the core wants it."""
+"""Reports changes of the gateway's IKE and mesh addresses to the core, and starts the `AddressHolder`."""
 
 from __future__ import annotations
 
@@ -30,10 +29,10 @@ from gossipsa.identifiers import GatewayName, IpAddress
 
 
 class AddressWatch:
-    """Follows those addresses that the configuration leaves open.
+    """Tracks the addresses that the configuration does not fix, and passes on service address requests.
 
     Args:
-        tell: takes inputs for the core; may wait.
+        tell: passes an input to the core; may block.
     """
 
     def __init__(
@@ -62,7 +61,7 @@ class AddressWatch:
         self._of_mesh = MeshAddress(mesh) if configuration.listen.address.is_unspecified else None
 
     async def start(self, nursery: trio.Nursery) -> None:
-        """Begin, and go on in the background.
+        """Start the watchers in `nursery`.
 
         Raises:
             KernelError: changes of the host's addresses cannot be followed.
@@ -78,12 +77,12 @@ class AddressWatch:
             await nursery.start(self._of_mesh.follow, self._take_mesh_address)
 
     def hold(self, effect: AddressEffect) -> None:
-        """Begins to hold a service address, or to give it up. Never waits."""
+        """Queue an effect on a service address. Never blocks."""
         assert self._holder is not None
         self._holder.submit(effect)
 
     async def ask(self, address: str, action: str, to: str) -> None:
-        """An operator wants something done about a service address. Raises CallerError."""
+        """Pass on the operator's request to move, pin or unpin a service address. Raises CallerError."""
         if self._holder is None:
             raise CallerError(
                 "this gateway has no service addresses configured; set `own` or `takes` under `[addresses]`"
@@ -97,7 +96,7 @@ class AddressWatch:
         await self._tell(request)
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
-        # Loads pyroute2, which the in-memory kernel does without.
+        # Imported late: these modules load pyroute2, which the in-memory kernel does not need.
         from gossipsa.backends.addresses.backend import open_means  # noqa: PLC0415
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
         from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
@@ -128,7 +127,7 @@ class AddressWatch:
         )
 
     def look_again(self) -> None:
-        """The IKE daemon has another configuration."""
+        """Detect the IKE addresses again, because the IKE daemon's configuration has changed."""
         if self._of_clients is not None:
             self._of_clients.look_again()
 

@@ -38,17 +38,17 @@ from gossipsa.wire.identity import MeshIdentity
 
 REQUEST_BYTES_MAX = 256 << 10
 _CONNECTIONS_MAX = 32
-"""Further ones wait for their turn."""
+"""Further connections wait in the listen backlog."""
 _IDLE_S = 60.0
-"""How long a client may take to send a request or to read an answer, and the daemon to carry one out."""
+"""The timeout for receiving a request, for processing it, and for sending the answer."""
 _BACKLOG = 256
 _CLIENTS_AT_ONCE = 64
-"""Some 3 ms of work."""
+"""Clients encoded between two checkpoints; about 3 ms of work."""
 _STATE_DECODER: Decoder[ClientState] = Decoder(ClientState)
 
 
 class RequestError(GossipsaError):
-    """A request that cannot be carried out. The text is the answer."""
+    """A request cannot be fulfilled. The message is sent to the admin client."""
 
 
 class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -87,36 +87,36 @@ _QUESTIONS = frozenset(
 
 
 class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
-    """What requests lead to."""
+    """The callbacks that implement the admin operations."""
 
     status: Callable[[], GatewayStatus]
     clients: Callable[[], Iterable[ClientStatus]] | None = None
-    """The clients of the status, which may be many: then `status` leaves them out. None: it has them."""
+    """Yields the clients incrementally, as there may be many. None if `status` already includes them."""
     metrics: Callable[[], str]
     leave: Callable[[], None]
     trust: Callable[[bytes], Awaitable[None]]
-    """Raises GossipsaError."""
+    """Installs an encoded trust list. Raises GossipsaError."""
     drain: Callable[[bool], Awaitable[str]]
-    """True: empty this gateway. False: use it again. Returns why a restart would undo that, or nothing."""
+    """Starts (True) or ends (False) a drain. Returns why that could not be saved, or an empty string."""
     offer: Callable[[ClientId, ClientState], Awaitable[None]] | None
-    """None: clients come from the IKE daemon. Raises GossipsaError."""
+    """Adds a client directly; None if clients come from the IKE daemon. Raises GossipsaError."""
     renew: Callable[[tuple[MeshIdentity, ...]], Awaitable[None]] | None = None
-    """Takes renewed identities, of any gateways; None: takes none."""
+    """Distributes renewed mesh identities of any gateways; None if unsupported."""
     address: Callable[[str, str, str], Awaitable[None]] | None = None
-    """Does something about a service address: which, `move`, `pin` or `unpin`, and where to. Raises
-    GossipsaError."""
+    """Takes a service address, `move`, `pin` or `unpin`, and the target gateway. Raises GossipsaError."""
     restart: Callable[[Path | None], Awaitable[None]] | None = None
-    """Has a new process take the place of this one, of the program that is named or of ours, and does not
-    return. Raises GossipsaError."""
+    """Replaces this process with the given program, or with the current one. Does not return on success.
+    Raises GossipsaError.
+    """
     questions: MeshQuestions | None = None
-    """What is asked of the whole mesh. None: nothing can be."""
+    """Handles queries to the whole mesh; None if unsupported."""
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
 
 
 class AdminRequests:
-    """Carries out requests, one line each.
+    """Decodes and executes admin requests, one for each line.
 
     Attributes:
         report: takes the event about a request that failed unexpectedly.
@@ -130,7 +130,7 @@ class AdminRequests:
         self._counts = counts
 
     async def answer(self, line: bytes) -> bytes:
-        """The answer to one line, without the end of the line. Never raises for what the line says."""
+        """Return the answer to one request, without a newline. An invalid request gets an error answer."""
         self._counts.add(Count.ADMIN_REQUESTS)
         reason = f"the request did not finish within {_IDLE_S:.0f} s: see the daemon's log"
         with RequestBoundary("admin request", self.report) as boundary, trio.move_on_after(_IDLE_S):
@@ -183,7 +183,7 @@ class AdminRequests:
         return {"ok": True}
 
     async def _ask(self, questions: MeshQuestions, request: Request) -> object:
-        """What changes nothing, and other gateways may know better."""
+        """Handle a request that may involve other gateways."""
         match request.op:
             case "explain":
                 if not request.about:
@@ -209,7 +209,9 @@ class AdminRequests:
                 return await questions.ask_mesh("status", alone=request.alone)
 
     async def _whole_status(self) -> GatewayStatus:
-        """Some clients at a time: others take a gateway that is silent for long for a dead one."""
+        """Encode the status in batches of clients, so that a long stall does not get this gateway
+        declared dead.
+        """
         status = msgspec.structs.replace(self._actions.status(), version=release())
         if self._actions.clients is None:
             return status
@@ -223,13 +225,13 @@ class AdminRequests:
 
 
 class AdminServer:
-    """Answers requests on a unix socket.
+    """Serves admin requests on a Unix socket.
 
     Args:
-        path: of the socket; made for its owner alone.
+        path: where to create the socket, with mode 0600.
 
     Raises:
-        ConfigurationError: the socket cannot be made, or another daemon answers there.
+        ConfigurationError: the socket cannot be created, or another daemon is listening on it.
     """
 
     def __init__(self, path: Path, requests: AdminRequests) -> None:
@@ -350,7 +352,7 @@ def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:
 def _listen(path: Path) -> socket.socket:
     _remove_stale(path)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-    # Nobody may connect in the moment between bind and chmod.
+    # Use the umask: with chmod, another user could connect between bind and chmod.
     former_mask = os.umask(0o177)
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
@@ -366,10 +368,10 @@ def _listen(path: Path) -> socket.socket:
 
 
 def _remove_stale(path: Path) -> None:
-    """Remove the socket of a daemon that died.
+    """Remove the socket left by a daemon that died.
 
     Raises:
-        ConfigurationError: a daemon answers there, or it is no socket.
+        ConfigurationError: a daemon is listening on it, or the file is not a socket.
     """
     try:
         if not stat.S_ISSOCK(path.lstat().st_mode):

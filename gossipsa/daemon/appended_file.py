@@ -1,4 +1,4 @@
-"""A file that lines are appended to, and that others may rotate."""
+"""An append-only log file that supports rotation by other programs."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ _FLAGS = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
 
 
 class AppendedFile:
-    """Stays at its path: if what is there was renamed or deleted, the next line begins another file.
+    """Appends to the file at a path, and creates a new one if that file was renamed or deleted.
 
     Raises:
-        OSError: it cannot be opened.
+        OSError: the file cannot be opened.
     """
 
     def __init__(self, path: Path) -> None:
@@ -21,7 +21,7 @@ class AppendedFile:
         self._descriptor = os.open(path, _FLAGS, 0o666)
 
     def fileno(self) -> int:
-        """Of the file that is at the path now; of the one before if that cannot be opened."""
+        """The descriptor of the file now at the path, or of the previous file if opening fails."""
         with suppress(OSError):
             if not self._is_in_place():
                 descriptor = os.open(self.path, _FLAGS, 0o666)
@@ -33,7 +33,7 @@ class AppendedFile:
         return os.write(self.fileno(), text.encode())
 
     def flush(self) -> None:
-        """Nothing waits here."""
+        """Do nothing: writes are unbuffered."""
 
     def close(self) -> None:
         os.close(self._descriptor)

@@ -1,7 +1,7 @@
-"""How many clients are installed in one go.
+"""The number of clients installed in one batch.
 
-Few at first: they are called while the others are still installed. Then ever more, since a batch has a cost
-of its own.
+The first batch is small, so that its clients are redirected while the others are still being installed. Later
+batches grow, because each batch has a fixed cost.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ MOST = 64
 
 
 class BatchSize:
-    """Grows from batch to batch."""
+    """A batch size that doubles from `FIRST` up to `MOST`."""
 
     def __init__(self) -> None:
         self._next = FIRST
@@ -23,5 +23,5 @@ class BatchSize:
         return size
 
     def begin_anew(self) -> None:
-        """Nobody waits any more: the next batch is a first one again."""
+        """Reset to the first size, once no clients are waiting."""
         self._next = FIRST

@@ -1,4 +1,4 @@
-"""The one clock of the daemon."""
+"""The daemon's monotonic clock."""
 
 from __future__ import annotations
 
@@ -8,5 +8,5 @@ NS_PER_S = 1_000_000_000
 
 
 def monotonic_ns() -> int:
-    """Nanoseconds that never go back: what the core knows as `now_ns`."""
+    """Monotonic time in nanoseconds, which the core receives as `now_ns`."""
     return time.monotonic_ns()

@@ -1,9 +1,8 @@
-"""The garbage collector, kept from looking at very many clients over and over again.
+"""Tunes Python's garbage collector to avoid long pauses with many clients.
 
-A full collection looks at every object that could be part of a cycle, secrets and addresses too. Of a
-hundred thousand clients that takes half a second, in which the gateway is silent and taken for dead. What
-has survived a young collection is no garbage, and the state of clients has no cycles: later ones need not
-look at it.
+A full collection visits every object that could be part of a cycle, including secrets and addresses. With
+100,000 clients that takes half a second, long enough for the gateway to be declared dead. Client state has no
+cycles, so objects that survive a young collection are frozen (`gc.freeze`) and skipped from then on.
 """
 
 from __future__ import annotations
@@ -15,32 +14,32 @@ from typing import Any
 import trio
 
 THAWED_OBJECTS_MAX = 200_000
-"""Up to so many survivors are looked at again now and then: that takes some fifty milliseconds at most."""
+"""Frozen objects are rescanned only if there are at most this many, which takes up to about 50 ms."""
 THAW_INTERVAL_S = 600.0
 _THRESHOLDS = (5_000, 1, 1)
 
 
 def freeze_survivors() -> None:
-    """From now on a collection looks only at what is young. Counting references frees the rest, as ever."""
+    """Limit future collections to young objects. Reference counting still frees the frozen ones."""
     if _freeze not in gc.callbacks:
         gc.callbacks.append(_freeze)
     gc.set_threshold(*_THRESHOLDS)
 
 
 def collect_young() -> None:
-    """For whoever has worked for a while.
+    """Collect the young generations. Call this after a stretch of work.
 
-    The collector counts what was made less what was freed. While new states take the place of old ones it
-    sees no reason to run, and then has to look at all of them in one go.
+    The collector is triggered by allocations minus deallocations. While new states replace old ones it never
+    runs, and would later have to scan all of them at once.
     """
     gc.collect(1)
 
 
 async def thaw_now_and_then(is_busy: Callable[[], bool]) -> None:
-    """Finds cycles that came loose late, until cancelled. Among very many survivors they stay in memory.
+    """Periodically collect cycles among frozen objects, unless there are too many, until cancelled.
 
     Args:
-        is_busy: True while clients wait for this gateway.
+        is_busy: True while clients are waiting for this gateway, which postpones the collection.
     """
     while True:
         await trio.sleep(THAW_INTERVAL_S)

@@ -387,7 +387,7 @@ def _take_charon(ike: ConfigTable) -> CharonSettings:
 
 
 def _take_xfrm(table: ConfigTable, *, ike_port: int) -> XfrmSettings:
-    # Loads pyroute2, which the in-memory kernel and the command line do without.
+    # Imported late: it loads pyroute2, which the in-memory kernel and the command line do not need.
     from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings  # noqa: PLC0415
 
     return table.take_settings(

@@ -72,5 +72,5 @@ def _fields(value: object) -> frozenset[str]:
     is_settings = dataclasses.is_dataclass(value) or isinstance(value, msgspec.Struct)
     if isinstance(value, Endpoint):
         return frozenset()
-    # The file itself is none of its settings.
+    # The path of the configuration file is not a setting.
     return settings_fields(value) - {"file"} if is_settings else frozenset()

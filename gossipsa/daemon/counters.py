@@ -1,4 +1,4 @@
-"""Reads the kernel's sequence numbers at a steady pace, and tells the core of those that changed."""
+"""Polls the kernel's ESP sequence numbers, and reports those that changed to the core."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ _REUSE = (
     "modules"
 )
 _CLIENTS_AT_ONCE = 512
-"""Some 4 ms of work; heartbeats have their turn in between."""
+"""Clients processed between two checkpoints; about 4 ms of work, so that heartbeats are not delayed."""
 
 
 class CounterReader:
-    """Lists all SAs each interval; one listing is cheaper than an event for each busy SA.
+    """Dumps all SAs once per interval, which is cheaper than an event for each busy SA.
 
     Args:
-        interval_s: between two listings: what a taker's replay windows may be behind.
+        interval_s: the time between dumps, and so how far a new owner's replay windows may lag.
     """
 
     def __init__(
@@ -55,14 +55,14 @@ class CounterReader:
         self._clients: dict[ClientId, ClientState] = {}
         self._pairs: dict[ClientId, tuple[SaPair, ...]] = {}
         self._last: dict[int, SaCounters] = {}
-        """By inbound SPI."""
+        """The previous reading, by inbound SPI."""
         self._awaited = trio.Event()
-        """Set by the first client."""
+        """Set when a client is added, to wake the idle reader."""
         self._is_failing = False
         self._has_reuse = False
 
     def follow(self, client: ClientId, state: ClientState) -> None:
-        """This gateway serves the client: its numbers count."""
+        """Track the sequence numbers of a client that this gateway serves."""
         self._clients[client] = state
         self._pairs[client] = sa_pairs(state)
         self._awaited.set()
@@ -72,7 +72,7 @@ class CounterReader:
         self._pairs.pop(client, None)
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
-        """Read until cancelled, as long as there are clients."""
+        """Poll until cancelled, pausing while there are no clients."""
         while True:
             if not self._clients and not self._last:
                 self._awaited = trio.Event()
@@ -82,7 +82,7 @@ class CounterReader:
                 await inputs.send(reading)
 
     async def read(self) -> list[CountersRead]:
-        """List the SAs once; the changes since the last time, in parts of a bounded size."""
+        """Dump the SAs once, and return the changes since the last dump in batches of bounded size."""
         try:
             sas = await self._backends.kernel_sas()
         except KernelError as error:
@@ -114,7 +114,9 @@ class CounterReader:
         ]
 
     def _look_for_reuse(self, sas: Mapping[SaId, KernelSa]) -> None:
-        """Warn of a fault of Linux that breaks encryption, with gossipsa or without."""
+        """Warn of a Linux bug that reuses sequence numbers and so breaks encryption, with or without
+        gossipsa.
+        """
         reused = [sa for sa in sas.values() if _is_reused(sa)]
         if reused and not self._has_reuse:
             self._report(Report(event="esp-offload-unusable", count=len(reused), detail=_REUSE))
@@ -122,8 +124,9 @@ class CounterReader:
 
 
 def _is_reused(sa: KernelSa) -> bool:
-    """Each packet has a number of its own, if not several: only reuse leaves more packets than numbers.
+    """Whether an SA has sent more packets than it has used sequence numbers.
 
-    Inbound SAs send nothing; what charon moves to another address may be some packets ahead.
+    Each packet consumes at least one number, so only reuse can cause that. Inbound SAs send nothing. The
+    packet count of an SA that charon has moved to another address may be slightly ahead.
     """
     return 0 < sa.sent < sa.packets - _PACKETS_AHEAD_MAX

@@ -1,4 +1,4 @@
-"""What the driver itself drops, refuses or meets: numbers that only grow."""
+"""Counters of the daemon's own IO, such as packets sent, received, dropped and refused."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from gossipsa.daemon.send_failures import SendFailures
 
 
 class Count(StrEnum):
-    """Names of the numbers, as metrics show them."""
+    """The counter names, as they appear in metrics."""
 
     DATAGRAMS_RECEIVED = "datagrams_received"
     DATAGRAMS_SENT = "datagrams_sent"
@@ -50,7 +50,7 @@ _UNSENT = {
 
 
 class Counts:
-    """The numbers. Any part of the driver adds to them; metrics read them.
+    """The counter values, which all parts of the daemon increment and the metrics read.
 
     Attributes:
         send_failures: the events for what was counted by `unsent`.
@@ -76,5 +76,5 @@ class Counts:
         return self._numbers[count]
 
     def items(self) -> list[tuple[Count, int]]:
-        """All numbers, those that are zero too."""
+        """All counters, including those at zero."""
         return [(count, self._numbers[count]) for count in Count]

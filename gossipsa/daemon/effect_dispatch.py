@@ -1,4 +1,4 @@
-"""Hands each effect to whoever carries it out. Nothing here waits."""
+"""Routes each of the core's effects to the component that performs it, without blocking."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ from gossipsa.daemon.udp import MeshSocket
 
 
 class EffectDispatch:
-    """Everything that can be done, behind one call.
+    """The single entry point for performing effects.
 
     Args:
-        hear_gateway: takes questions of other gateways' operators, and answers to our own. Never waits.
+        hear_gateway: receives other gateways' queries, and their answers to ours. Must not block.
     """
 
     def __init__(
@@ -73,7 +73,7 @@ class EffectDispatch:
         self._report = report
 
     def carry_out(self, effects: Sequence[Effect]) -> list[Input]:
-        """Begins all effects in their order. Returns inputs about those that cannot begin."""
+        """Start all effects in order. Returns failure inputs for those that cannot be started."""
         refused: list[Input] = []
         for effect in effects:
             match effect:
@@ -81,7 +81,7 @@ class EffectDispatch:
                     self._mesh.send(destination, data)
                 case Report(event="redirect-sent"):
                     self._ike_messages.report_when_sent(effect)
-                # Of clients that move, several times each.
+                # Frequent cases first: these occur several times for each client that moves.
                 case Report():
                     self._report(effect)
                 case SendIke():
@@ -120,7 +120,7 @@ class EffectDispatch:
         return refused
 
     def _follow(self, effect: Effect) -> None:
-        """Keep track of whose numbers count here."""
+        """Keep the counter reader's set of served clients up to date."""
         match effect:
             case ActivateClient(client=client, state=state):
                 self._counters.follow(client, state)

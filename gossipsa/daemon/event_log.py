@@ -1,4 +1,4 @@
-"""What operators read: one line an event, and one a message of any module's logger."""
+"""The event log: one line for each event, and for each message from Python's `logging`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from gossipsa.plain_text import encodable, plain
 LineFormat = Literal["text", "json"]
 
 _LINES_A_SECOND_MAX = 200
-"""Of one event that names no client: strangers can cause some of them at will."""
+"""The rate limit for each event that names no client. Unauthenticated hosts can trigger some of these."""
 _CLIENT_LINES_A_SECOND_MAX = 20_000
 _LEVEL_NAMES = {logging.INFO: "info", logging.WARNING: "warning", logging.ERROR: "error"}
 _SYNTAX = re.compile(r'[ "=\\]')
@@ -60,7 +60,7 @@ class EventLine(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 def format_text(line: EventLine) -> str:
-    """`key=value` pairs; values with blanks or quotes in them are quoted."""
+    """Format a line as `key=value` pairs, quoting values that contain spaces or quotes."""
     second, millisecond = divmod(round(line.time * 1e6) // 1_000, 1_000)
     text = f"time={_moment(second)}.{millisecond:03}+00:00 level={line.level} event={_quoted(line.event)}"
     for name, value in (
@@ -107,19 +107,19 @@ class EventLog:
         self._repeats = Repeats()
         self._second = 0
         self._lines_this_second: Counter[str] = Counter()
-        # Trouble is told from the threads that write.
+        # The writer threads report write errors through this object too.
         self._lock = threading.Lock()
-        lines.tell_trouble(self._say_trouble)
+        lines.tell_trouble(self._report_trouble)
 
     def close(self) -> None:
         if self._events_file is not None:
             self._events_file.close()
 
     def follow(self, configuration: LogConfiguration, events_file: AppendedFile | None) -> None:
-        """Go by another configuration from now on.
+        """Switch to a reloaded log configuration.
 
         Args:
-            events_file: the one that it names, opened by `open_events_file`.
+            events_file: the configuration's events file, opened by `open_events_file`.
         """
         with self._lock:
             former, self._events_file = self._events_file, events_file
@@ -161,7 +161,7 @@ class EventLog:
                 self._write(line)
 
     def log(self, record: logging.LogRecord, message: str) -> None:
-        """Write a message of a logger."""
+        """Write a message from the `logging` module."""
         if record.levelno < self._level or not self._may_write("log", _LINES_A_SECOND_MAX, monotonic_ns()):
             return
         self._write(
@@ -176,8 +176,8 @@ class EventLog:
             )
         )
 
-    def _say_trouble(self, trouble: Trouble) -> None:
-        """In whatever can still be written."""
+    def _report_trouble(self, trouble: Trouble) -> None:
+        """Report that an output has failed or recovered, on whichever output still works."""
         what = "events file" if trouble.stream is self._events_file else "log"
         if trouble.error:
             self.report(Report(event="lines-dropped", detail=f"{what}: {trouble.error}"))
@@ -205,7 +205,7 @@ class EventLog:
 
 
 class EventLogHandler(logging.Handler):
-    """Leads the loggers of all modules into the event log."""
+    """Forwards the records of all loggers to the event log."""
 
     def __init__(self, log: EventLog) -> None:
         super().__init__()
@@ -216,12 +216,12 @@ class EventLogHandler(logging.Handler):
 
 
 def level_number(configuration: LogConfiguration) -> int:
-    """The least level that is logged, as the `logging` module numbers it."""
+    """The lowest level that is logged, as the `logging` module numbers it."""
     return logging.getLevelNamesMapping()[configuration.level.upper()]
 
 
 def open_events_file(configuration: LogConfiguration) -> AppendedFile | None:
-    """The events file, if there is to be one. Raises ConfigurationError."""
+    """Open the events file, if one is configured. Raises ConfigurationError."""
     path = configuration.events_file
     if path is None:
         return None
@@ -234,5 +234,5 @@ def open_events_file(configuration: LogConfiguration) -> AppendedFile | None:
 def _quoted(value: str) -> str:
     if value.isalnum() or (value and value.isprintable() and not _SYNTAX.search(value)):
         return value
-    # JSON's escapes keep a line one line; they leave out what only moves the cursor or the direction.
+    # JSON escapes newlines, but not all characters that move the cursor or change the text direction.
     return plain(msgspec.json.encode(value).decode())

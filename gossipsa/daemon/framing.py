@@ -1,4 +1,4 @@
-"""Frames of a mesh stream: u32 length, big-endian, and so many bytes. Pure."""
+"""Framing of the mesh's TCP connections: a big-endian u32 length, then the payload. No IO."""
 
 from __future__ import annotations
 
@@ -11,33 +11,33 @@ _LENGTH = struct.Struct("!I")
 
 
 class FrameError(PeerError):
-    """A length that no frame has. Nothing that follows on this stream can be understood."""
+    """A frame has an invalid length, so the rest of the stream cannot be parsed."""
 
 
 def encode_frame(data: bytes) -> bytes:
-    """A frame of 1 to FRAME_BYTES_MAX bytes as it travels."""
+    """Prefix a payload of 1 to FRAME_BYTES_MAX bytes with its length."""
     assert 1 <= len(data) <= FRAME_BYTES_MAX
     return _LENGTH.pack(len(data)) + data
 
 
 class FrameReader:
-    """Cuts a stream into frames. Holds no more than one unfinished frame and the chunk just fed."""
+    """Splits a byte stream into frames. Buffers at most one incomplete frame and the latest chunk."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
 
     @property
     def is_between_frames(self) -> bool:
-        """True if the stream may pause here."""
+        """True if no frame is partly received."""
         return not self._buffer
 
     @property
     def held_bytes(self) -> int:
-        """Of the frame that is not complete."""
+        """The buffered size of the incomplete frame."""
         return len(self._buffer)
 
     def feed(self, chunk: bytes | bytearray) -> list[bytes]:
-        """Takes the next bytes and returns the frames that are complete now.
+        """Consume a chunk, and return the frames that it completes.
 
         Raises:
             FrameError: a length of zero, or above FRAME_BYTES_MAX.

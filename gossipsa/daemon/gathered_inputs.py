@@ -1,6 +1,6 @@
-"""Inputs that came of one batch, passed to the core's loop as one.
+"""Bundles the inputs from one batch into a single item for the run loop's channel.
 
-Else each of them waits for a turn of its own among all tasks, and a thousand clients for a thousand turns.
+Sent separately, each input would cost a scheduler round, so a thousand clients would take a thousand rounds.
 """
 
 from __future__ import annotations
@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from gossipsa.core.model.inputs import Input
 
 _AT_ONCE_MAX = 64
-"""More of them would keep the core busy for too long."""
+"""A larger bundle would keep the core busy for too long."""
 
 
 class GatheredInputs(Input, frozen=True):
-    """Several inputs, in their order."""
+    """Several inputs, in order."""
 
     inputs: tuple[Input, ...]
 
 
 def gather(inputs: Sequence[Input]) -> tuple[Input, ...]:
-    """The same as few inputs, if there are several."""
+    """Pack inputs into as few bundles as possible. A single input is returned unwrapped."""
     if len(inputs) <= 1:
         return tuple(inputs)
     return tuple(

@@ -1,8 +1,8 @@
-"""A restart in which nobody misses the gateway.
+"""Restarts the daemon in place, with the shortest possible gap in service.
 
-The next process loads all that it needs while the running one still serves, and only then ends it. So a
-release that cannot start, or a configuration that cannot be used, never takes the place of one that works.
-One that does not know `--replace` is made to wait by `waiting_start.py`.
+The new process (the successor) loads everything while the old one still runs, and only then terminates it. A
+release that cannot start, or an invalid configuration, therefore never replaces a working daemon. A release
+without `--replace` is started through `waiting_start.py`.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ from gossipsa.errors import GossipsaError
 REPLACE = "--replace"
 """The option of `gossipsa run` that makes a process a successor."""
 _END_S = 60.0
-"""How long the running daemon may take to end: it finishes what it is about with its clients."""
+"""How long the old daemon may take to exit. It first finishes client operations in progress."""
 _WAITING_START = Path(__file__).with_name("waiting_start.py")
 _CREDENTIALS = struct.Struct("3i")
-"""struct ucred: process, user, group."""
+"""struct ucred: pid, uid, gid."""
 
 
 class GracefulRestartError(GossipsaError):
-    """The running daemon goes on, or does not end."""
+    """The restart failed, and the old daemon is still running."""
 
 
 class Successor:
-    """What is to take the place of this process, once somebody asks for it.
+    """Starts and tracks the process that replaces this one on `gossipsa restart`.
 
     Args:
-        configuration: the file that a program of another release is to go by.
-        inherited: the supervisor's sockets, by name: they are handed down.
-        refuses_first: whether the mesh has no place for the first release any more.
+        configuration: the configuration file to pass to another release's program.
+        inherited: the supervisor's sockets by name, which are passed on to the successor.
+        refuses_first: returns whether the mesh no longer admits the first release (0.1.0).
     """
 
     def __init__(
@@ -52,34 +52,36 @@ class Successor:
     ) -> None:
         self._configuration = configuration
         self._refuses_first = refuses_first
-        # Before anybody closes them, and as sd_listen_fds(3) numbers them.
+        # Record the descriptors now, before they are closed. They are numbered as in sd_listen_fds(3).
         self._sockets = {held.fileno(): name for name, held in inherited.items()}
         self._process: trio.Process | None = None
         self._waits = False
-        """It does not end us, and feeds no watchdog."""
+        """True if the successor runs through `waiting_start.py`, so neither stops us nor feeds the
+        watchdog.
+        """
 
     @property
     def pid(self) -> int | None:
-        """Of the process that is ready, or gets ready, to go on in our place."""
+        """The process ID of the successor; None if none is running."""
         is_there = self._process is not None and self._process.poll() is None
         return self._process.pid if self._process is not None and is_there else None
 
     def farewell(self) -> str:
-        """What the supervisor is to know as we end."""
+        """The sd_notify(3) message to send when this process exits."""
         if self.pid is None:
             return "STOPPING=1"
         return f"MAINPID={self.pid}" + ("\nWATCHDOG_USEC=0" if self._waits else "")
 
     async def start(self, program: Path | None = None) -> None:
-        """Start the program that goes on in our place. We end when it is ready, and this does not return.
+        """Start the successor. On success this does not return: this process is terminated once it is ready.
 
         Args:
-            program: another release's `gossipsa`; None for this one, as it is installed now.
+            program: another release's `gossipsa`; None for the current program, as installed now.
 
         Raises:
-            SuccessionError: it ended instead, cannot be started, or there is one already.
+            GracefulRestartError: the successor exited or cannot be started, or a restart is in progress.
         """
-        if _ends_for_good():
+        if _exit_ends_service():
             raise GracefulRestartError(
                 "cannot restart in place: gossipsa runs under a supervisor or as the first process of a "
                 "container. Restart it through the supervisor"
@@ -119,7 +121,7 @@ class Successor:
                 await self._run(waiting, stdin=theirs.fileno())
 
     def _environment(self) -> dict[str, str]:
-        # The supervisor's watchdog looks at whoever is its main process.
+        # Without WATCHDOG_PID, the watchdog applies to whichever process is the main one.
         environment = {name: value for name, value in os.environ.items() if name != "WATCHDOG_PID"}
         if self._sockets:
             environment |= {
@@ -131,10 +133,10 @@ class Successor:
 
 
 async def _end_when_ready(successor: socket.socket) -> None:
-    """Ends this process, and the connection with it, once the successor has said that it is ready."""
+    """Terminate this process once the successor reports that it is ready."""
     if not await trio.socket.from_stdlib_socket(successor).recv(1):
         return
-    # Nobody closes it before our end.
+    # Leak a descriptor, so that the successor sees EOF only when this process has exited.
     os.dup(successor.fileno())
     signal.raise_signal(signal.SIGTERM)
 
@@ -145,7 +147,7 @@ def _own_command() -> list[str]:
 
 
 async def _can_replace(program: Path) -> bool:
-    """True if that release takes over by itself. Raises SuccessionError if it is none."""
+    """Whether the program supports `--replace`. Raises GracefulRestartError if it does not run."""
     try:
         told = await trio.run_process(
             [program, "run", "--help"], capture_stdout=True, stderr=subprocess.DEVNULL, check=False
@@ -158,7 +160,7 @@ async def _can_replace(program: Path) -> bool:
 
 
 def _interpreter(program: Path) -> list[str]:
-    """What runs a Python program, by its first line."""
+    """The interpreter command from a Python program's `#!` line."""
     with program.open("rb") as file:
         first = file.readline()
     words = [os.fsdecode(word) for word in first.removeprefix(b"#!").split()]
@@ -167,23 +169,26 @@ def _interpreter(program: Path) -> list[str]:
     return words
 
 
-def _ends_for_good() -> bool:
-    """True for the first process of a container, and a service whose main process cannot be changed."""
+def _exit_ends_service() -> bool:
+    """Whether exiting would end the service: as PID 1 of a container, or if the main PID cannot change."""
     is_told = "NOTIFY_SOCKET" in os.environ or REPLACE in sys.orig_argv
     return os.getpid() == 1 or (os.getppid() == 1 and not is_told)
 
 
 def addressee(environment: Mapping[str, str]) -> int:
-    """Whom a successor's inherited sockets are for: the running daemon cannot know our number beforehand."""
+    """The PID that a successor accepts in LISTEN_PID.
+
+    The old daemon cannot know its child's PID in advance, so it passes its own.
+    """
     parent = os.getppid()
     return parent if environment.get("LISTEN_PID") == str(parent) else os.getpid()
 
 
 def end_running(admin_socket: Path) -> None:
-    """End the daemon that answers there, if there is one.
+    """Terminate the daemon that listens on the admin socket, if any, and wait for it to exit.
 
     Raises:
-        SuccessionError: it does not end.
+        GracefulRestartError: it does not exit in time, or belongs to another user.
     """
     pid = listening_process(admin_socket)
     if pid is None:
@@ -209,7 +214,7 @@ def end_running(admin_socket: Path) -> None:
 
 
 def listening_process(path: Path) -> int | None:
-    """Who listens on a unix socket; None if nobody does. Raises SuccessionError."""
+    """The PID of the process listening on a Unix socket, or None. Raises GracefulRestartError."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
         try:
             stream.connect(str(path))

@@ -1,4 +1,4 @@
-"""Keeps keys in memory off the disk: no swap, no core dump, no debugger of the same user."""
+"""Protects keys in memory: disables swapping, core dumps, and debugging by the same user."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _MCL_ONFAULT = 4
 
 
 def harden_process() -> tuple[str, ...]:
-    """Does what it is allowed to do. Returns what it could not, as words for the log."""
+    """Apply every protection that is permitted. Returns a log message for each one that failed."""
     refused = []
     try:
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -31,13 +31,13 @@ def harden_process() -> tuple[str, ...]:
 
 
 def _lock_memory(libc: ctypes.CDLL) -> list[str]:
-    # With a limit, later allocations would fail once it is reached.
+    # With a finite limit, later allocations would fail once it is reached.
     try:
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
     except (OSError, ValueError):
-        # For CAP_IPC_LOCK there is no limit; and without it, 0 lets nothing be locked.
+        # CAP_IPC_LOCK ignores the limit. Without that capability, a limit of 0 makes mlockall fail.
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, resource.getrlimit(resource.RLIMIT_MEMLOCK)[1]))
-    # On fault: otherwise every thread's whole stack becomes resident.
+    # MCL_ONFAULT: otherwise every thread's whole stack becomes resident.
     if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
         return [
             f"keys may be swapped to disk: memory cannot be locked ({os.strerror(ctypes.get_errno())}); set "

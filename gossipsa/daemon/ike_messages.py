@@ -1,4 +1,4 @@
-"""IKE past the IKE daemon: redirects out, clients' answers in, and their knocks (see `doors`)."""
+"""IKE traffic that bypasses the IKE daemon: outgoing redirects, clients' responses, pinhole keepalives."""
 
 from __future__ import annotations
 
@@ -32,7 +32,9 @@ _HANDSHAKES = frozenset({ExchangeType.IKE_SA_INIT, ExchangeType.IKE_AUTH, Exchan
 
 
 KNOCKS_A_SECOND_MAX = 1_000
-"""Enough for 8,000 own clients, and twice as many copies. The rest costs no more than to be received."""
+"""The rate limit for pinhole keepalives and ticket datagrams; the excess is dropped on receipt. It is
+enough for 8,000 own clients and twice as many copies.
+"""
 
 
 @dataclass(slots=True)
@@ -42,11 +44,11 @@ class _Redirect:
 
 
 class IkeMessages:
-    """Passes IKE messages between core and kernel.
+    """Passes IKE messages between the core and the kernel backend.
 
     Args:
         report: writes an event to the log.
-        tell: takes inputs for the core; may wait.
+        tell: passes an input to the core; may block.
     """
 
     def __init__(
@@ -66,12 +68,12 @@ class IkeMessages:
         self._clock = clock
         self._second = 0
         self._knocks = 0
-        """In this second."""
+        """Rate-limited datagrams received in the current second."""
         self._counts = counts
         self._send, self._waiting = trio.open_memory_channel[SendIke](_WAITING_MAX)
 
     def send(self, effect: SendIke) -> None:
-        """Queues a message. Never blocks; the core repeats what is lost."""
+        """Queue a message. Never blocks; the core retransmits lost messages."""
         try:
             self._send.send_nowait(effect)
         except trio.WouldBlock:
@@ -119,7 +121,7 @@ class IkeMessages:
         await self._tell(Observed(report=report))
 
     async def receive(self, inputs: trio.MemorySendChannel[Input]) -> None:
-        """Pass on what may concern the core, until cancelled."""
+        """Forward the received messages that may concern the core, until cancelled."""
         async for received in batches(self._kernel.ike_messages()):
             passed = list(self._as_inputs(received))
             self._counts.add(Count.IKE_MESSAGES_IGNORED, len(received) - len(passed))
@@ -131,17 +133,17 @@ class IkeMessages:
         for each in received:
             knock = decode_knock(each.data)
             if knock is not None:
-                if self._has_time_for_knock():
+                if self._admit_keepalive():
                     yield PinholeKeepaliveReceived(
                         source=each.source, destination=each.destination, knock=knock
                     )
             elif (datagram := peek_datagram(each.data)) is not None:
-                if datagram.is_from_client and self._has_time_for_knock():
+                if datagram.is_from_client and self._admit_keepalive():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)
             elif is_of_interest(each):
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)
 
-    def _has_time_for_knock(self) -> bool:
+    def _admit_keepalive(self) -> bool:
         second = self._clock() // NS_PER_S
         if second != self._second:
             self._second, self._knocks = second, 0
@@ -154,8 +156,11 @@ def _route(effect: SendIke) -> str:
 
 
 def is_of_interest(datagram: IkeDatagram) -> bool:
-    """False for handshakes of clients: those whose records are here are past them, and they are most of the
-    load. What answers an IKE_SA_INIT of ours tells whether the way to a client is open."""
+    """Whether the core needs to see an IKE message.
+
+    Clients' handshakes are most of the load, and are ignored: a client with a record has completed its
+    handshake. An IKE_SA_INIT response is kept, because it answers our probe of the path to a client.
+    """
     try:
         header = decode_header(datagram.data)
     except IkeMessageError:

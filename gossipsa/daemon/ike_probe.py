@@ -1,4 +1,4 @@
-"""Asks other gateways' IKE daemons for a sign of life."""
+"""Sends liveness probes to other gateways' IKE daemons, and reports their responses."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ _PLAIN_PORT = 500
 
 
 class IkeProber:
-    """Sends probes from one socket of each address family, on ports that the host chooses.
+    """Sends probes from one socket for each address family, on ephemeral ports.
 
     Args:
-        port: of the IKE daemons. On every port but 500 the non-ESP marker is expected.
-        entropy: returns that many unpredictable bytes.
+        port: the IKE daemons' port. On any port but 500, messages carry the non-ESP marker.
+        entropy: returns the given number of unpredictable bytes.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class IkeProber:
             plain.close()
 
     def ask(self, gateway: GatewayName, address: IpAddress) -> None:
-        """Sends a probe. Never blocks; a probe that cannot be sent is reported, and counts as silence."""
+        """Send a probe. Never blocks. A probe that cannot be sent is reported, and counts as unanswered."""
         now_ns = self._clock_ns()
         self._forget_before(now_ns - ANSWER_WAIT_NS)
         plain = self._sockets.get(address.version)
@@ -76,7 +76,7 @@ class IkeProber:
         self._counts.add(Count.IKE_PROBES_SENT)
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
-        """Take answers until cancelled."""
+        """Receive responses until cancelled."""
         async with trio.open_nursery() as nursery:
             for plain in self._sockets.values():
                 nursery.start_soon(self._receive, plain, inputs)
@@ -87,7 +87,7 @@ class IkeProber:
             try:
                 data, address = plain.recvfrom(_DATAGRAM_BYTES_MAX)
             except OSError:
-                # Nothing there after all, or an ICMP error: no sign of life.
+                # A spurious wakeup or an ICMP error. Neither counts as a response.
                 await trio.lowlevel.checkpoint()
                 continue
             source = endpoint_of(address).address
@@ -109,7 +109,7 @@ class IkeProber:
         return gateway
 
     def _forget_before(self, oldest_ns: int) -> None:
-        # In the order of sending.
+        # The dict is ordered by send time.
         while self._open:
             spi_i, (_, _, sent_ns) = next(iter(self._open.items()))
             if sent_ns >= oldest_ns:

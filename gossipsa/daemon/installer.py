@@ -74,15 +74,15 @@ CLIENT_EFFECTS = (
 )
 
 Chore = AdoptClients | CheckClients | DeleteUnusedRoutes | KeepAddresses
-"""What waits for no client's effects."""
+"""Effects that run independently of the per-client queues."""
 _CHORES = (AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses)
 SUBMITTED = (*CLIENT_EFFECTS, *_CHORES)
 
 WAITING_MAX = 131_072
-"""Effects that wait. One more fails at once."""
+"""The limit on queued effects. Beyond it, an effect fails immediately."""
 
-# A batch has a cost of its own; for installations see `batch_size`. A restored client is silent as long as
-# its batch.
+# Batching spreads a fixed cost; for installations see `batch_size`. Restores use small batches, because a
+# client is unresponsive until its whole batch is done.
 BATCH_MAX: Mapping[type[Effect], int] = {
     ActivateClient: 64,
     UnblockClient: 256,
@@ -99,15 +99,19 @@ BATCH_MAX: Mapping[type[Effect], int] = {
 }
 
 Part = tuple[type[Effect], int]
-"""One of the parts that an effect of a kind has, counted from 0."""
+"""One stage of an effect: the effect's type, and the index of the procedure."""
 
 TOLD_AT_ONCE_MAX = 256
-"""Clients that the IKE daemon is told to answer: they have their traffic already."""
-_TOLD_AFTER_S = 1.0
-"""So long that waits for clients that have none yet. A client repeats its requests after seconds."""
-_SERVED_FOR_ONE_CALLED = 4
-"""With so many that wait, it does not wait for one more: some clients never answer."""
-_TELLING: Part = (ActivateClient, 1)
+"""The batch size for activating clients in the IKE daemon. Their ESP traffic is already flowing."""
+_ACTIVATION_DELAY_S = 1.0
+"""How long activation yields to clients that have no traffic yet. Clients retransmit IKE requests only
+after seconds, so the delay is tolerable.
+"""
+_READY_PER_REDIRECTED = 4
+"""Activation stops waiting for redirected clients once this many are ready for each of them, because some
+clients never answer.
+"""
+_ACTIVATION: Part = (ActivateClient, 1)
 
 Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
 
@@ -134,7 +138,7 @@ def procedures_by_effect(
 
 
 class ClientOrder:
-    """Which effects may begin: the oldest of each client, in the order in which they came. Pure."""
+    """The queue of effects: only each client's oldest effect may start, in order of arrival. No IO."""
 
     def __init__(self) -> None:
         self._of_client: dict[ClientId, deque[ClientEffect]] = {}
@@ -142,7 +146,7 @@ class ClientOrder:
         self._count = 0
 
     def __len__(self) -> int:
-        """Effects that are not finished."""
+        """The number of unfinished effects."""
         return self._count
 
     def add(self, effect: ClientEffect) -> None:
@@ -159,16 +163,16 @@ class ClientOrder:
         return len(self._ready[part])
 
     def begin(self, part: Part, batch_max: int) -> tuple[ClientEffect, ...]:
-        """Effects for one part, all of different clients."""
+        """Take a batch of effects that are ready for a stage. They all concern different clients."""
         ready = self._ready[part]
         return tuple(ready.popleft() for _ in range(min(batch_max, len(ready))))
 
     def go_on(self, batch: Sequence[ClientEffect], part: Part) -> None:
-        """These are ready for a further part of theirs."""
+        """Queue a batch for its next stage."""
         self._ready[part].extend(batch)
 
     def finish(self, batch: Sequence[ClientEffect]) -> None:
-        """These are done: what waited for them may begin."""
+        """Complete a batch, which makes each client's next effect ready."""
         for effect in batch:
             waiting = self._of_client[effect.client]
             waiting.popleft()
@@ -180,12 +184,12 @@ class ClientOrder:
 
 
 class Installer:
-    """The queue before kernel and IKE daemon, and the workers behind it.
+    """Queues effects for the kernel and the IKE daemon, and runs the workers that perform them.
 
     Args:
-        answer: takes what came of effects; may wait.
-        ike_daemon_seen: set once the IKE daemon was heard of. Adoption waits for it, for `adoption_wait_s` at
-            most: a daemon that cannot be asked yet must not count as one that holds nobody.
+        answer: passes the result of an effect to the core; may block.
+        ike_daemon_seen: set once the IKE daemon has been reached. Adoption waits up to `adoption_wait_s` for
+            it, so that a daemon that is not yet reachable is not mistaken for one without clients.
     """
 
     def __init__(
@@ -211,13 +215,13 @@ class Installer:
         self._order = ClientOrder()
         self._install_size = BatchSize()
         self._installing = 0
-        """Batches of clients under way."""
-        self._silent_until_told = 0
-        """Clients whose keys the IKE daemon has to replace before they have any traffic."""
+        """The number of installation batches in progress."""
+        self._blocked_until_active = 0
+        """The number of clients awaiting activation that have no traffic until the IKE daemon rekeys them."""
         self._changed = ParkingLot()
-        """Who waits for any batch to end."""
+        """Tasks waiting for any batch to finish."""
         self._resting: dict[Part, ParkingLot] = defaultdict(ParkingLot)
-        """Workers that wait for effects of their own kind: to wake all for each effect costs more than it."""
+        """Idle workers by stage. Waking all of them for each effect would cost more than the effect."""
         self._chores = ParkingLot()
         self._to_adopt: dict[ClientId, ClientState] | None = None
         self._has_unused_routes = False
@@ -225,11 +229,11 @@ class Installer:
         self._to_check: deque[CheckClients] = deque()
 
     def waiting(self) -> int:
-        """Effects that are not finished."""
+        """The number of unfinished effects."""
         return len(self._order)
 
     def submit(self, effect: ClientEffect | Chore) -> Input | None:
-        """Queues an effect. Never blocks. Returns the failure if there is no room."""
+        """Queue an effect. Never blocks. Returns a failure input if the queue is full."""
         if isinstance(effect, _CHORES):
             self._note_chore(effect)
             return None
@@ -261,22 +265,23 @@ class Installer:
             case DeleteUnusedRoutes():
                 self._has_unused_routes = True
             case AdoptClients():
-                # One comes at the start, and one more for each copy of records that came late.
+                # Merge: one arrives at startup, and another for each set of records that is recovered late.
                 self._to_adopt = (self._to_adopt or {}) | dict(chore.clients)
         self._chores.unpark_all()
 
     def follow(self, client: ClientId, state: ClientState) -> None:
-        """The IKE daemon tells of a client. Its turn comes after what waits for it."""
+        """Queue a route update, behind the client's other effects, if its new state needs one."""
         if self._clients.is_outdated(client, state) and len(self._order) < WAITING_MAX:
             self._add(RouteAnew(client=client, state=state))
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Run the workers until cancelled."""
         async with trio.open_nursery() as nursery:
             for kind, procedures in self._parts.items():
                 for index in range(len(procedures)):
                     nursery.start_soon(self._work, kind, index)
-            # The IKE daemon has the next clients while the kernel is told the numbers of those before.
+            # A second worker: the IKE daemon imports one batch while the kernel gets the previous batch's
+            # sequence numbers.
             nursery.start_soon(self._work, InstallClient, 0)
             nursery.start_soon(self._adopt)
             nursery.start_soon(self._delete_unused_routes)
@@ -284,7 +289,7 @@ class Installer:
             nursery.start_soon(self._check)
 
     async def idle(self) -> None:
-        """Wait until nothing waits or is under way."""
+        """Wait until no client effect is queued or in progress."""
         while len(self._order):
             await self._changed.park()
 
@@ -296,16 +301,16 @@ class Installer:
             is_install = kind is InstallClient
             if is_install:
                 batch_max = self._install_size.take()
-            elif (kind, index) == _TELLING:
+            elif (kind, index) == _ACTIVATION:
                 batch_max = TOLD_AT_ONCE_MAX
-                await self._let_others_pass()
+                await self._delay_activation()
             else:
                 batch_max = BATCH_MAX[kind]
             batch = self._order.begin((kind, index), batch_max)
             self._installing += is_install
-            if (kind, index) == _TELLING:
-                self._silent_until_told -= _count_silent(batch)
-            # What has begun is finished or undone, also when we are told to stop: each step is bounded.
+            if (kind, index) == _ACTIVATION:
+                self._blocked_until_active -= _count_silent(batch)
+            # A started batch is completed or rolled back even during shutdown. Each step has a time limit.
             with trio.CancelScope(shield=True):
                 answers = await procedures[index](batch)
             self._installing -= is_install
@@ -313,21 +318,21 @@ class Installer:
                 self._install_size.begin_anew()
             if index + 1 < len(procedures):
                 self._order.go_on(batch, (kind, index + 1))
-                if (kind, index + 1) == _TELLING:
-                    self._silent_until_told += _count_silent(batch)
+                if (kind, index + 1) == _ACTIVATION:
+                    self._blocked_until_active += _count_silent(batch)
             else:
                 self._order.finish(batch)
             self._notify()
             for answer in gather(answers):
                 await self._answer(answer)
 
-    async def _let_others_pass(self) -> None:
-        """Those that are being installed, and nearly all that were called."""
-        with trio.move_on_after(_TOLD_AFTER_S):
-            while not self._silent_until_told and (
+    async def _delay_activation(self) -> None:
+        """Delay activation until installations are done and most redirected clients have answered."""
+        with trio.move_on_after(_ACTIVATION_DELAY_S):
+            while not self._blocked_until_active and (
                 self._installing
                 or self._order.has_ready((InstallClient, 0))
-                or self._clients.called * _SERVED_FOR_ONE_CALLED > self._order.count_ready(_TELLING)
+                or self._clients.called * _READY_PER_REDIRECTED > self._order.count_ready(_ACTIVATION)
             ):
                 await self._changed.park()
 
@@ -362,7 +367,7 @@ class Installer:
             await self._answer(await self._checker.check(self._to_check.popleft()))
 
     def _notify(self) -> None:
-        """A batch has ended: what waited for it may begin."""
+        """Wake the tasks that can proceed now that a batch has finished."""
         self._changed.unpark_all()
         for part, resting in self._resting.items():
             if self._order.has_ready(part):

@@ -1,4 +1,4 @@
-"""Writes lines from threads of their own, so that a log that nobody reads never stops a takeover."""
+"""Writes log lines from background threads, so that a blocked log never stalls a takeover."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ from gossipsa.daemon.counts import Count, Counts
 
 _LINES_MAX = 16_384
 _GATHER_S = 0.1
-"""A thread woken for every line would fight with the core for the interpreter when both are busiest."""
+"""Lines are batched for this long. Waking a thread for each line would contend with the core for the GIL
+when both are busiest.
+"""
 _CLOSE_WAIT_S = 1.0
 
 
 class LineStream(Protocol):
-    """Where lines go: a text stream, or a file that may be another one each time."""
+    """An output for lines: a text stream, or a file whose descriptor may change between writes."""
 
     def fileno(self) -> int: ...
 
@@ -29,20 +31,20 @@ class LineStream(Protocol):
 
 
 class Trouble(NamedTuple):
-    """A stream cannot be written, or can be again."""
+    """A notification that writing to a stream has failed or recovered."""
 
     stream: LineStream
     error: str
-    """Empty if it can be written again."""
+    """Empty on recovery."""
     lost: int
-    """Lines that were lost until then."""
+    """On recovery, the number of lines that were lost."""
 
 
 class LineWriter:
-    """For each stream a bounded queue of lines and the thread that writes them.
+    """Keeps a bounded queue and a writer thread for each stream.
 
-    Lines that find a queue full, or cannot be written, are counted. One stream that blocks, such as a pipe
-    that nobody reads, holds no other up.
+    Lines that overflow the queue or cannot be written are counted. A blocked stream, such as an unread pipe,
+    does not delay the others.
     """
 
     def __init__(self, *, counts: Counts) -> None:
@@ -51,18 +53,18 @@ class LineWriter:
         self._tell: Callable[[Trouble], None] | None = None
 
     def tell_trouble(self, tell: Callable[[Trouble], None]) -> None:
-        """Have `tell` called, from some thread, when a stream fails and when it works again."""
+        """Register a callback for when a stream fails or recovers. It runs in a writer thread."""
         self._tell = tell
 
     def write(self, stream: LineStream, line: str) -> None:
-        """Queues a line, without its end. Never blocks."""
+        """Queue a line, given without its newline. Never blocks."""
         sink = self._sinks.get(stream)
         if sink is None:
             sink = self._sinks[stream] = _Sink(stream, counts=self._counts, tell=self._told)
         sink.write(line)
 
     def end(self, stream: LineStream) -> None:
-        """Close a stream once everything is written that is queued for it. Never blocks."""
+        """Close a stream once its queued lines are written. Never blocks."""
         sink = self._sinks.pop(stream, None)
         if sink is None:
             stream.close()
@@ -70,7 +72,7 @@ class LineWriter:
             sink.end()
 
     def close(self) -> None:
-        """Wait a moment for what is queued. Nothing may be written afterwards."""
+        """Wait briefly for queued lines to be written. Do not write afterwards."""
         self._tell = None
         for sink in tuple(self._sinks.values()):
             sink.close()
@@ -81,7 +83,7 @@ class LineWriter:
 
 
 class _Sink:
-    """One stream."""
+    """The queue and writer thread of one stream."""
 
     def __init__(self, stream: LineStream, *, counts: Counts, tell: Callable[[Trouble], None]) -> None:
         self._stream = stream
@@ -92,7 +94,7 @@ class _Sink:
         self._closing = threading.Event()
         self._is_ending = False
         self._is_torn = False
-        """The last line that was written has no end."""
+        """True if the last write stopped in the middle of a line."""
         self._error = ""
         self._lost = 0
         self._thread = threading.Thread(target=self._run, name="lines", daemon=True)
@@ -120,7 +122,7 @@ class _Sink:
         while not self._closing.is_set():
             self._wake.wait()
             self._closing.wait(_GATHER_S)
-            # Before the lines are taken: one that comes meanwhile wakes us again.
+            # Clear before draining the queue, so that a line added meanwhile wakes the thread again.
             self._wake.clear()
             self._write_waiting()
         self._write_waiting()
@@ -136,7 +138,7 @@ class _Sink:
         try:
             self._write_all(lines)
         except (OSError, ValueError) as error:
-            # A full disk, a closed pipe: the daemon goes on without.
+            # A full disk or a closed pipe must not stop the daemon.
             self._say(getattr(error, "strerror", None) or str(error))
         else:
             self._say("")
@@ -151,7 +153,8 @@ class _Sink:
                 self._lose(len(lines))
                 raise
             return
-        # Past the stream's own buffer: what a full disk refused would stay there, and come out torn.
+        # Bypass the stream's buffer: data refused by a full disk would stay there and emerge later as partial
+        # lines.
         encoded = [line.encode(errors="backslashreplace") for line in lines]
         data = (b"\n" if self._is_torn else b"") + b"".join(encoded)
         written = 0
@@ -170,7 +173,7 @@ class _Sink:
         self._counts.add(Count.LOG_LINES_DROPPED, count)
 
     def _say(self, error: str) -> None:
-        """Tells of a change, once."""
+        """Notify the callback if the stream has changed between working and failing."""
         if bool(error) == bool(self._error):
             return
         self._error = error

@@ -1,4 +1,4 @@
-"""The daemon as a process: hardening, inherited sockets, signals, and what it runs on."""
+"""The daemon's entry point: hardening, inherited sockets, signals, and the choice of backends."""
 
 from __future__ import annotations
 
@@ -46,22 +46,22 @@ logger = logging.getLogger(__name__)
 
 
 def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
-    """Run until SIGTERM or SIGINT. SIGHUP has the configuration read anew.
+    """Run until SIGTERM or SIGINT. SIGHUP reloads the configuration.
 
     Args:
-        replaces: in the place of the daemon that runs with this configuration, which is ended first.
+        replaces: first terminate the daemon that is running with this configuration.
 
     Raises:
-        SuccessionError: that one does not end.
-        ConfigurationError: something that the configuration names cannot be used.
-        AddressAbsentError: the host does not have the address to listen on, or not yet.
-        KernelError: the kernel cannot be worked on.
+        GracefulRestartError: the running daemon does not exit.
+        ConfigurationError: a file or socket named in the configuration cannot be used.
+        AddressAbsentError: the host does not have the listen address, or not yet.
+        KernelError: the kernel backend cannot be opened.
     """
     require_supported()
-    # Whoever reloads what has only just read its configuration, or is about to end, misses nothing.
+    # A reload is safe to ignore during startup (the configuration was just read) and shutdown.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    # With a watchdog: a daemon that hangs says where, as SIGABRT ends it. The kernel gives that to the loop's
-    # thread if it can. The others run on meanwhile: to walk their stacks ends in SIGSEGV now and then.
+    # Print a traceback when the watchdog kills a hung daemon with SIGABRT. The kernel prefers the main thread
+    # for that signal. Other threads keep running, and walking their stacks can cause a SIGSEGV.
     faulthandler.enable(all_threads=False)
     inherited = inherited_sockets(os.environ, pid=addressee(os.environ) if replaces else os.getpid())
     refused = harden_process()
@@ -154,7 +154,7 @@ async def _reload_on_hangup(
         task_status.started()
         async for _ in signals:
             if had_terminal and not sys.stderr.isatty():
-                # Nobody asked for a reload: the terminal that we were started from is gone.
+                # This SIGHUP is a real hangup: the terminal that started the daemon has closed.
                 stop.set()
                 return
             notify_supervisor(os.environ, f"RELOADING=1\nMONOTONIC_USEC={monotonic_ns() // 1000}")
@@ -163,7 +163,7 @@ async def _reload_on_hangup(
 
 
 def check_address(address: IpAddress) -> None:
-    """See whether the host has an address. Raises AddressAbsentError."""
+    """Raise AddressAbsentError unless the host has the address."""
     family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
     try:
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
@@ -177,7 +177,7 @@ def check_address(address: IpAddress) -> None:
 
 
 def import_parts(configuration: Configuration) -> None:
-    """What only some gateways need: loaded before there is anything that waits for us."""
+    """Import the configured backends in advance, before anything is waiting for this daemon."""
     parts = []
     if configuration.charon is not None:
         parts.append("backends.strongswan.adapter")
@@ -195,7 +195,7 @@ def import_parts(configuration: Configuration) -> None:
 
 
 async def _preload_kernel() -> None:
-    """Have the kernel load its ciphers: the first SA of each stalls the SAD for seconds."""
+    """Make the kernel load its ciphers now. Otherwise the first SA of each stalls the SAD for seconds."""
     from gossipsa.backends.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
 
     for missing in await preload_ciphers():
@@ -204,8 +204,8 @@ async def _preload_kernel() -> None:
 
 @asynccontextmanager
 async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
-    """The kernel that the configuration asks for. Raises KernelError."""
-    # Each loads much that the other does without.
+    """Open the configured kernel backend. Raises KernelError."""
+    # Imported late: each backend loads much that the other does not need.
     if configuration.xfrm is None:
         from gossipsa.backends.kernel.memory import (  # noqa: PLC0415
             MemoryKernelSettings,
@@ -225,7 +225,7 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
 def open_ike_daemon(
     configuration: Configuration, kernel: Kernel, inherited: Mapping[str, socket.socket]
 ) -> IkeDaemon:
-    """The IKE daemon that the configuration asks for.
+    """Open the configured IKE daemon backend.
 
     Raises:
         ConfigurationError: the HA socket cannot be opened.
@@ -262,7 +262,7 @@ def open_ike_daemon(
 
 
 def _counts_of(kernel: Kernel, ike: IkeDaemon) -> dict[str, int]:
-    """Numbers that kernel and IKE daemon keep, by names fit for metrics."""
+    """The counters of the kernel and IKE daemon backends, by metric name."""
     kept: list[tuple[str, object]] = [("kernel", getattr(kernel, "counters", None))]
     kept.append(("ike", getattr(ike, "counters", None)))
     counts: dict[str, int] = {}

@@ -1,4 +1,4 @@
-"""Notices that the address by which others reach this gateway has become another one."""
+"""Detects that the host's mesh address has been replaced by another address."""
 
 from __future__ import annotations
 
@@ -17,15 +17,16 @@ _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
 _RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 0.2
-"""Both changes come together. If the new address comes later, that is a change of its own."""
+"""Time for a removal and an addition to arrive together. A later addition triggers another check."""
 
 
 def successor(
     address: IpAddress, before: Collection[HostAddress], now: Collection[HostAddress]
 ) -> IpAddress | None:
-    """What took the place of an address that the host had: the only new one of its family on its interface.
+    """The replacement of a removed address: the only new address of its family on the same interface.
 
-    None if the address is still there, if it never was (others know it from a NAT), or if that is not clear.
+    None if the address is still present, if the host never had it (1:1 NAT), or if there is no single
+    candidate.
     """
     interfaces = {each.interface for each in before if each.address == address}
     if not interfaces or any(each.address == address for each in now):
@@ -39,7 +40,7 @@ def successor(
 
 
 class MeshAddress:
-    """Follows the address of the mesh. Only of use to a gateway that listens on all of its addresses."""
+    """Tracks the mesh address of a gateway that listens on a wildcard address."""
 
     def __init__(self, address: IpAddress) -> None:
         self._address = address
@@ -50,7 +51,7 @@ class MeshAddress:
         *,
         task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
     ) -> None:
-        """Tells each new address until cancelled.
+        """Report each new address until cancelled.
 
         Raises:
             KernelError: changes of the host's addresses cannot be followed.
@@ -58,11 +59,11 @@ class MeshAddress:
         with NetlinkSocket(
             NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=_GROUPS
         ) as changes:
-            # The last addresses among which ours was.
+            # The latest listing that included the mesh address.
             before = await ask_host_addresses()
             task_status.started()
             while True:
-                # If some were lost, it is asked all the same what there is.
+                # Lost notifications do no harm, because the addresses are listed again.
                 with suppress(OSError, KernelError):
                     await changes.receive()
                 await trio.sleep(_GATHER_S)

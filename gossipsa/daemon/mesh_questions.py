@@ -1,6 +1,6 @@
-"""What operators ask, answered here and by the other gateways: each tells what it knows.
+"""Answers operators' queries, on this gateway and by asking the other gateways.
 
-A question to another gateway goes through the core as a sealed message; see `core/mesh/questions.py`.
+Queries to other gateways pass through the core as encrypted messages; see `core/mesh/questions.py`.
 """
 
 from __future__ import annotations
@@ -36,24 +36,24 @@ from gossipsa.status import GatewayStatus, Rehearsal
 T = TypeVar("T")
 
 _PATIENCE_S = 2.0
-"""Many times what a gateway takes that lives."""
+"""The timeout for answers, many times what a live gateway needs."""
 _LOOKED_AT_AT_ONCE = 256
-"""Some 1 ms of work."""
+"""Items examined between two checkpoints; about 1 ms of work."""
 _REHEARSAL_INTERVAL_S = 5.0
 _REST = 50
 _FOUND_MAX = 16
 _EVENTS_MAX = 512
 _ASKED_MAX = 256
-"""Gateways, the nearest ones."""
+"""Only this many gateways are asked, nearest first."""
 _QUESTIONS_MAX = 64
-"""That wait for an answer of ours; further ones are dropped."""
+"""The limit on queued incoming queries. Further ones are dropped."""
 _PER_SECOND = 8
 _BURST = 64
 _SENDERS_MAX = 1_024
 
 
 class GatewayNotFoundError(GossipsaError):
-    """Nobody of that name was ever seen here."""
+    """This gateway has never seen a gateway of that name."""
 
 
 class MeshAnswer(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,13 +72,13 @@ class MeshAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MeshQuestions:
-    """Asks other gateways for the operator here, and answers theirs.
+    """Sends the local operator's queries to other gateways, and answers their queries.
 
     Args:
-        inspection: what this gateway knows.
-        status: of this gateway, without clients.
-        tell: takes inputs for the core.
-        examine: looks at this gateway, as `gossipsa doctor` does.
+        inspection: read access to the core's state.
+        status: returns this gateway's status, without clients.
+        tell: passes an input to the core.
+        examine: runs the checks of `gossipsa doctor` on this gateway.
         report: takes events about invalid answers and failed requests.
     """
 
@@ -102,7 +102,7 @@ class MeshQuestions:
         self._allowances = SenderTokenBuckets(per_second=_PER_SECOND, burst=_BURST, senders_max=_SENDERS_MAX)
 
     def hear(self, heard: HeardFromGateway) -> None:
-        """Another gateway asks, or answers. Never waits."""
+        """Accept a query or an answer from another gateway. Never blocks."""
         if isinstance(heard.message, AnswerGateway):
             waiting = self._waiting.pop((heard.message.number, heard.sender), None)
             if waiting is not None:
@@ -113,17 +113,17 @@ class MeshQuestions:
             self._asked.send_nowait(heard)
 
     async def run(self) -> None:
-        """Answer other gateways until cancelled, one question after the other; keep the rehearsal current."""
+        """Answer other gateways' queries one at a time, and refresh the rehearsal, until cancelled."""
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._rehearse_on)
+            nursery.start_soon(self._refresh_rehearsal)
             await self._answer_others()
 
-    async def _rehearse_on(self) -> None:
+    async def _refresh_rehearsal(self) -> None:
         while True:
             begun_s = trio.current_time()
             with RequestBoundary("periodic rehearsal", self._report):
                 self._inspection.keep_rehearsal(await self.rehearse(self._inspection.name))
-            # With very many clients it takes longer, and no greater part of the time.
+            # Scale the pause with the duration, so that the CPU share stays bounded with many clients.
             await trio.sleep(max(_REHEARSAL_INTERVAL_S, _REST * (trio.current_time() - begun_s)))
 
     async def _answer_others(self) -> None:
@@ -146,14 +146,14 @@ class MeshQuestions:
             await self._tell(SayToGateway(to=heard.sender, message=reply))
 
     async def answer(self, question: AskGateway) -> object:
-        """What this gateway knows."""
+        """Answer a query from this gateway's own state."""
         now_ns = monotonic_ns()
         match question.topic:
             case "status":
                 return msgspec.structs.replace(self._status(), version=release())
             case "explain":
                 found = self._inspection.explain(question.subject, now_ns=now_ns)
-                return Found(clients=tuple(await _some_at_a_time(found, most=_FOUND_MAX)))
+                return Found(clients=tuple(await _collect(found, most=_FOUND_MAX)))
             case "doctor" if self._examine is not None:
                 return await self._examine()
             case "rehearse":
@@ -162,7 +162,7 @@ class MeshQuestions:
                 events = self._inspection.events(since=question.since, most=_EVENTS_MAX, now_ns=now_ns)
                 return Events(boot=self._inspection.boot, events=events)
             case "unserved":
-                (unserved,) = await _some_at_a_time(self._inspection.unserved(), most=1)
+                (unserved,) = await _collect(self._inspection.unserved(), most=1)
                 return unserved
             case "takeovers":
                 return TakeoversAnswer(takeovers=self._inspection.takeovers(now_ns=now_ns))
@@ -170,17 +170,17 @@ class MeshQuestions:
                 return {"error": f"this version of gossipsa does not support the query {question.topic}"}
 
     async def move(self, client: ClientId) -> None:
-        """Has an own client go to the gateway that would take it over."""
+        """Start a switchover of one of this gateway's clients to its first standby."""
         await self._tell(MoveClient(client=client))
 
     async def call_back(self, client: ClientId, *, gateway: str) -> bool:
-        """Asks a gateway for a client that went there from here. False: it did not agree."""
+        """Ask a gateway to return a client that moved there from here. Returns whether it agreed."""
         question = AskGateway(number=0, topic="give-back", subject=client.hex())
         answers, _ = await self._ask({GatewayName(gateway): question})
         return any(answer.ok for answer in answers.values())
 
     async def _give_back(self, client: str, sender: GatewayName) -> object:
-        """Only who had the client before may ask for it: a stolen key gathers no clients by this."""
+        """Return a client, but only to its previous owner, so that a stolen key cannot attract clients."""
         try:
             wanted = ClientId(bytes.fromhex(client))
         except ValueError:
@@ -191,13 +191,15 @@ class MeshQuestions:
         return {"ok": True}
 
     async def rehearse(self, gateway: GatewayName) -> Rehearsal:
-        """What this gateway knows of what would follow if one died."""
-        (rehearsal,) = await _some_at_a_time(self._inspection.rehearse(gateway), most=1)
+        """Predict, from this gateway's state, what would happen if `gateway` failed."""
+        (rehearsal,) = await _collect(self._inspection.rehearse(gateway), most=1)
         return rehearsal
 
     async def rehearse_death(self, gateway: str | None, *, alone: bool) -> object:
-        """By the word of that gateway, which knows best, or else by the copies that are here. Raises
-        UnknownGatewayError."""
+        """Get a gateway's own rehearsal, which is the most accurate, or else compute one from local copies.
+
+        Raises GatewayNotFoundError.
+        """
         name = GatewayName(gateway or self._inspection.name)
         if not self._inspection.knows(name):
             raise GatewayNotFoundError(
@@ -214,10 +216,10 @@ class MeshQuestions:
     async def ask_mesh(
         self, topic: str, *, subject: str = "", since: Mapping[str, int] | None = None, alone: bool = False
     ) -> MeshAnswer:
-        """Asks this gateway and, unless it is to be asked alone, all others.
+        """Query this gateway and, unless `alone` is set, the other live gateways.
 
         Args:
-            since: by gateway, the last event of it that is known.
+            since: by gateway, the number of the last event already seen.
         """
         since = since or {}
         own = self._inspection.name
@@ -279,8 +281,8 @@ def _read(topic: str, answer: bytes, *, sender: GatewayName) -> Any:
         raise InvalidAnswerError("it is not a JSON object") from None
 
 
-async def _some_at_a_time(found: Iterator[T | None], *, most: int) -> list[T]:
-    """What is found, with turns for others in between: a gateway that is silent for long counts as dead."""
+async def _collect(found: Iterator[T | None], *, most: int) -> list[T]:
+    """Collect up to `most` results, yielding regularly so that the gateway does not stall and appear dead."""
     taken: list[T] = []
     for index, each in enumerate(found, start=1):
         if each is not None:

@@ -162,7 +162,7 @@ def metric_families(
 
 
 def render_text(families: Iterable[Family], *, prefix: str = PREFIX) -> str:
-    """The metrics as Prometheus reads them."""
+    """Render metrics in the Prometheus text format."""
     lines: list[str] = []
     for family in families:
         name = f"{prefix}_{family.name}"

@@ -21,7 +21,7 @@ _PATIENCE_S = 10.0
 
 
 class MetricsUnavailableError(GossipsaError):
-    """The address cannot be served."""
+    """The metrics address cannot be bound."""
 
 
 async def serve_metrics(
@@ -30,10 +30,10 @@ async def serve_metrics(
     *,
     report: Callable[[Report], None] = log_failure,
 ) -> None:
-    """Serve until cancelled. A daemon that hangs gives no answer, rather than an old one.
+    """Serve metrics until cancelled. They are collected for each request, so are never stale.
 
     Raises:
-        MetricsUnavailableError: the address cannot be served.
+        MetricsUnavailableError: the address cannot be bound.
     """
     try:
         listeners = await trio.open_tcp_listeners(listen.port, host=str(listen.address))
@@ -70,7 +70,7 @@ async def _serve(
 
 
 async def _read_method(stream: trio.SocketStream) -> bytes:
-    """Reads a request to its end. Empty if there is none, or if it is too long."""
+    """Read the request's headers and return its method; empty if they are incomplete or too long."""
     request = b""
     while b"\r\n\r\n" not in request:
         chunk = await stream.receive_some(_REQUEST_BYTES_MAX)

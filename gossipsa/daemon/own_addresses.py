@@ -1,4 +1,4 @@
-"""Where clients reach the IKE daemon, as the host's addresses and the daemon's configuration change."""
+"""Tracks the local IKE addresses as the host's addresses and the IKE daemon's configuration change."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _GROUPS = (5, 9)
 """RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
 _RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 1.0
-"""Addresses come and go together, and those of IPv6 are tentative at first."""
+"""The debounce delay. Addresses change in bursts, and new IPv6 addresses are tentative at first."""
 
 
 class OwnAddresses:
-    """Looks whenever something changed.
+    """Detects the IKE addresses again after each change.
 
     Args:
-        known: the advertised address of the mesh, which clients use too.
-        listen: the address that the mesh listens on, if the host may be behind a 1:1 NAT.
-        first: what was found before.
-        named: addresses that the IKE daemon's configuration names, as far as it is known.
+        known: the advertised mesh address, which clients use too.
+        listen: the mesh's listen address, if the host may be behind a 1:1 NAT.
+        first: the addresses that were detected at startup.
+        named: returns the addresses in the IKE daemon's configuration, as far as they are known.
     """
 
     def __init__(
@@ -46,11 +46,11 @@ class OwnAddresses:
         self._changed = trio.Event()
 
     def look_again(self) -> None:
-        """The IKE daemon has another configuration."""
+        """Schedule a new detection, because the IKE daemon's configuration has changed."""
         self._changed.set()
 
     def move_to(self, known: IpAddress) -> None:
-        """The mesh has another address."""
+        """Schedule a new detection for a changed mesh address."""
         self._known = known
         self._changed.set()
 
@@ -91,7 +91,7 @@ class OwnAddresses:
         ) as changes:
             task_status.started()
             while True:
-                # If some were lost, it is asked all the same what there is.
+                # Lost notifications do no harm, because the addresses are listed again.
                 with suppress(OSError, KernelError):
                     await changes.receive()
                 self._changed.set()

@@ -55,7 +55,7 @@ class Reloader:
             return
         self._log.follow(wanted.log, events_file)
         logging.getLogger().setLevel(level_number(wanted.log))
-        before, self.configuration = self.configuration, self._taken_up(wanted)
+        before, self.configuration = self.configuration, self._with_reloadable(wanted)
         self._reloaded.set()
         self._reloaded = trio.Event()
         changes = list(changed_settings(before, self.configuration))
@@ -88,7 +88,7 @@ class Reloader:
         await self._reloaded.wait()
 
     def _read(self) -> tuple[Configuration, Keyring, AppendedFile | None]:
-        """Raises GossipsaError."""
+        """Read the configuration and keys, and open the events file. Raises GossipsaError."""
         running = self.configuration
         wanted = load_configuration(running.file)
         if running.finds_ike_addresses and wanted.finds_ike_addresses:
@@ -98,7 +98,7 @@ class Reloader:
         shown = wanted.keyring(unix_s=int(time.time()))
         return wanted, shown, open_events_file(wanted.log)
 
-    def _taken_up(self, wanted: Configuration) -> Configuration:
+    def _with_reloadable(self, wanted: Configuration) -> Configuration:
         """The running configuration, with the reloadable settings from `wanted`."""
         running = self.configuration
         gateway, public = running.gateway, running.public_ike_addresses

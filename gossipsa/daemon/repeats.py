@@ -1,4 +1,4 @@
-"""Holds back what was said a moment ago."""
+"""Suppresses repeated log messages."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ _INTERVAL_S = 60
 _KNOWN_MAX = 256
 
 
-class _Said(msgspec.Struct):
+class _Suppression(msgspec.Struct):
     due_s: int
     untold: int = 0
 
 
 class Repeats:
-    """Lets the same words through once a minute, with the number of times since."""
+    """Allows each distinct message once a minute, with the number of occurrences since the last time."""
 
     def __init__(self) -> None:
-        self._said: dict[tuple[str, ...], _Said] = {}
+        self._said: dict[tuple[str, ...], _Suppression] = {}
 
     def take(self, words: tuple[str, ...], *, count: int, now_s: int) -> int:
-        """What happened `count` times more. Returns how often to say that it did, or 0 to say nothing."""
+        """Record `count` occurrences of a message. Returns the count to log, or 0 to suppress it."""
         said = self._said.get(words)
         if said is None:
             if len(self._said) >= _KNOWN_MAX:
                 self._said.clear()
-            self._said[words] = _Said(now_s + _INTERVAL_S)
+            self._said[words] = _Suppression(now_s + _INTERVAL_S)
             return count
         said.untold += count
         if now_s < said.due_s:

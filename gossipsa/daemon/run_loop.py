@@ -1,6 +1,8 @@
-"""What drives the core: inputs come by one bounded channel, effects go to who carries them out.
+"""The loop that drives the core: it reads inputs from one bounded channel, and dispatches the effects.
 
-Datagrams go before all else: others wait for an answer, and take a gateway for dead that gives none.
+Mesh datagrams have priority, because a gateway that does not answer probes in time is declared dead. Other
+inputs are handled in runs (one call of the core), and the loop yields to other tasks after each turn of a few
+milliseconds.
 """
 
 from __future__ import annotations
@@ -20,22 +22,22 @@ from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 
 INPUTS_MAX = 4096
-"""Inputs that wait. Their sources wait when it is full."""
+"""The capacity of the input channel. Senders block when it is full."""
 
 _RUN_MIN = 16
-"""Inputs that the core takes in one run, if they wait: of clients that move these are some 5 ms of work."""
+"""Queued inputs that one run takes regardless of time; about 5 ms of work during a takeover."""
 _RUN_MAX = 128
 _RUN_NS = 1_500_000
-"""It takes more for so long: to end a run costs as much as a dozen message IDs that changed."""
+"""A run takes further inputs for this long. Ending one costs as much as a dozen message ID updates."""
 _SHORT_FRAME_BYTES = 512
-"""Acknowledgements, or news of a few clients: less work than a run of their own."""
+"""Frames up to this size (acknowledgements, a few client updates) are too cheap for a run of their own."""
 _TURN_NS = 6_000_000
 _DATAGRAMS_NS = 3_000_000
-"""How much of a turn they may take while other inputs wait."""
+"""The part of a turn that datagrams may use before other inputs are handled."""
 _PROMPT_NS = 5_000_000
-"""A timer that is no later than this was not held up by work."""
+"""A timer that fires within this delay is considered on time."""
 _COLLECTED_AFTER_NS = 30_000_000
-"""Of work: what that leaves behind is looked at in a few milliseconds."""
+"""Collect garbage after this much work, so that each collection takes only a few milliseconds."""
 
 
 class Core(Protocol):
@@ -47,16 +49,16 @@ class Core(Protocol):
 
 
 class RunLoop:
-    """Drives a core.
+    """Feeds inputs and timer expiries to a core, and dispatches its effects.
 
     Args:
-        unread: datagrams that wait; whoever adds some calls `wake`.
-        carry_out: begins everything in a step's effects without blocking. What it returns are inputs that
-            follow at once: refusals of effects that cannot even begin.
+        unread: the queue of received datagrams. Call `wake` after adding to it.
+        carry_out: starts a step's effects without blocking. Returns failure inputs for effects that cannot
+            start.
         clock_ns: monotonic nanoseconds.
 
     Attributes:
-        inputs: where every source of inputs sends to.
+        inputs: the channel to which all other inputs are sent.
     """
 
     def __init__(
@@ -74,21 +76,21 @@ class RunLoop:
         self.inputs, self._arrivals = trio.open_memory_channel[Input](INPUTS_MAX)
         self._at_once: deque[Input] = deque()
         self._taken = 0
-        """Counts inputs."""
+        """The number of inputs handled so far."""
         self._deadline_ns: int | None = None
         self._deadline_known = False
         self._sleep: trio.CancelScope | None = None
-        """Ends at the deadline; there only while `run` has nothing to do."""
+        """Expires at the core's next deadline. Set only while `run` is idle."""
 
     def waiting(self) -> int:
-        """Inputs that wait to be handled."""
+        """The number of queued inputs."""
         return len(self._unread) + len(self._at_once) + self._arrivals.statistics().current_buffer_used
 
     def wake(self) -> None:
-        """Datagrams have arrived.
+        """Notify the loop that datagrams have arrived.
 
-        If there is one, and nothing else to do, it is handled here and now: to wake `run` for it costs as
-        much again.
+        If the loop is idle, a single datagram is handled directly, because waking `run` would double the
+        cost.
         """
         if self._sleep is None:
             return
@@ -116,26 +118,28 @@ class RunLoop:
                 collect_young()
 
     async def _catch_up(self, *, is_late: bool) -> None:
-        """Handle all that had arrived when a deadline passed: it may be the answer that stops this timer.
+        """Handle the inputs that arrived before an expired timer, since one may be the answer that cancels
+        it.
 
-        So a gateway that has more to do than it can finds that it is late itself, and blames nobody. Where
-        all have too little CPU, each one that is taken for dead makes more work for the others.
+        An overloaded gateway thus notices its own delay instead of suspecting others. When all gateways are
+        short of CPU, each false failure would add to the load on the rest.
         """
         await trio.lowlevel.checkpoint()
         if is_late:
-            # What arrived lies in sockets: one checkpoint wakes their readers, at the next they have run.
+            # Input is still in the sockets. The first checkpoint wakes their readers, the second lets them
+            # run.
             await trio.lowlevel.checkpoint()
         left = self.waiting()
         while left > 0 and self._is_due():
             handled = self._handle_arrivals()
             if not handled:
-                # What was left are datagrams that came too long ago.
+                # The remaining inputs were stale datagrams.
                 return
             left -= handled
             await trio.lowlevel.checkpoint()
 
     async def _wait(self) -> None:
-        """Return when there is something to do; at once, but for a checkpoint, if there is already."""
+        """Wait for an input or a deadline. If there is work already, only yield to other tasks."""
         if self._at_once or self._unread or self._is_due():
             await trio.lowlevel.checkpoint()
             return
@@ -144,10 +148,10 @@ class RunLoop:
         self._sleep = None
 
     def _handle_arrivals(self) -> int:
-        """Feed the core what waits, until those must have a turn who carry out its effects.
+        """Feed queued inputs to the core for one turn, after which the effects' workers must get to run.
 
         Returns:
-            How many inputs it took.
+            The number of inputs handled.
         """
         begun_ns = self._clock_ns()
         taken = self._taken
@@ -161,7 +165,7 @@ class RunLoop:
         return self._taken - taken
 
     def _peek(self) -> Input | None:
-        """The next input that waits, which is the first of `_at_once` then."""
+        """Return the next queued input, after moving it to the front of `_at_once`."""
         while True:
             if not self._at_once:
                 try:
@@ -175,7 +179,7 @@ class RunLoop:
             self._at_once.extendleft(reversed(event.inputs))
 
     def _take_run(self, first: Input) -> Iterator[Input]:
-        """The inputs of one run, each when the core is done with the one before: of long ones, one alone."""
+        """Yield the inputs of one run lazily, as the core consumes them. A large input runs alone."""
         end_ns = self._clock_ns() + _RUN_NS
         for count in range(1, 2 if _is_long(first) else _RUN_MAX + 1):
             self._taken += 1
@@ -187,7 +191,7 @@ class RunLoop:
                 return
 
     def _read(self) -> None:
-        """Handle the newest datagram, if it is worth it."""
+        """Handle the newest datagram, unless it is stale."""
         datagram = self._unread.take()
         if datagram is not None:
             self._step([datagram])
@@ -199,7 +203,7 @@ class RunLoop:
             self._at_once.extend(self._carry_out(effects))
 
     def _wake_s(self) -> float:
-        """When the deadline comes, on trio's clock."""
+        """The core's next deadline on trio's clock."""
         deadline_ns = self._next_deadline_ns()
         if deadline_ns is None:
             return inf
@@ -207,18 +211,18 @@ class RunLoop:
 
     def _is_due(self, *, late_ns: int = 0) -> bool:
         deadline_ns = self._next_deadline_ns()
-        # The clock goes on while the core is asked.
+        # Read the clock second, because computing the deadline takes time.
         return deadline_ns is not None and deadline_ns + late_ns <= self._clock_ns()
 
     def _next_deadline_ns(self) -> int | None:
-        """The core's, which only an input changes."""
+        """The core's next deadline, cached until the next input."""
         if not self._deadline_known:
             self._deadline_ns, self._deadline_known = self._core.next_deadline_ns(), True
         return self._deadline_ns
 
 
 def _is_long(event: Input) -> bool:
-    """True for one that is about many clients."""
+    """Whether an input concerns many clients."""
     if isinstance(event, FrameReceived):
         return len(event.data) > _SHORT_FRAME_BYTES
     return isinstance(event, CountersRead) and len(event.counters) > _RUN_MIN

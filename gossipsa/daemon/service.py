@@ -112,7 +112,7 @@ class Service:
         self._reloader = Reloader(configuration, keyring=keyring, log=log, tell=self._tell)
         self._examiner = Examiner(lambda: self._reloader.configuration, report=log.report)
         self._looked_ns = monotonic_ns()
-        """When the core's loop last looked at the clock, as it does many times a second."""
+        """When the run loop last read the clock, which it does many times a second. Used for the watchdog."""
         self.gateway = Gateway(
             settings=configuration.gateway,
             keyring=keyring,
@@ -179,7 +179,7 @@ class Service:
             note_networks=self._guards.note,
         )
         self._loop = RunLoop(
-            self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._look_at_clock
+            self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._read_clock
         )
         self._progress = ProgressWatch(
             is_busy=lambda: self._installer.waiting() > 0,
@@ -234,9 +234,9 @@ class Service:
     async def run(
         self, stop: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
-        """Serve until `stop` is set, or the operator has the gateway leave.
+        """Serve until `stop` is set, or the operator makes the gateway leave the mesh.
 
-        Clients stay where they are: without gossipsa a gateway goes on serving its own.
+        Clients stay where they are: a gateway keeps serving its own clients without gossipsa.
         """
         inputs = self._loop.inputs
         async with trio.open_nursery() as nursery:
@@ -304,15 +304,15 @@ class Service:
         return self._installer.waiting() > 0 or self._progress.latest is not None
 
     def is_well(self, within_s: float) -> bool:
-        """True if the core's loop went on within so many seconds."""
+        """Whether the run loop has made progress in the last `within_s` seconds."""
         return monotonic_ns() - self._looked_ns <= within_s * NS_PER_S
 
     async def _watch_mesh(self) -> None:
         others = self.gateway.inspection.live_peers
         await watch_mesh(lambda: len(others()), where=self._seeds.describe, report=self._log.report)
 
-    def _look_at_clock(self) -> int:
-        """Asked by the loop between any two inputs of the core."""
+    def _read_clock(self) -> int:
+        """The run loop's clock. Each call also records progress, and checks if leaving was acknowledged."""
         if self._is_leaving and self.gateway.is_goodbye_heard:
             self._goodbye_heard.set()
         self._looked_ns = monotonic_ns()
@@ -396,7 +396,7 @@ class Service:
         await self._loop.inputs.send(IdentitiesGiven(identities=tuple(map(encode, identities))))
 
     def _status(self) -> GatewayStatus:
-        """Without clients."""
+        """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
         return msgspec.structs.replace(
             status, findings=self._examiner.findings, takeover=self._progress.latest
@@ -449,11 +449,11 @@ async def open_service(
     """Open the sockets of a gateway, and close them when the block ends.
 
     Args:
-        more_counts: numbers of kernel and IKE daemon that only grow, for metrics.
+        more_counts: returns the counters of the kernel and IKE daemon backends, for metrics.
         successor: starts the process that replaces this one on `gossipsa restart`.
 
     Raises:
-        ConfigurationError: an address cannot be bound, a file cannot be used.
+        ConfigurationError: an address cannot be bound, or a file cannot be used.
     """
     with ExitStack() as resources:
         yield Service(

@@ -1,7 +1,7 @@
-"""First contact over streams: one frame to whoever is at an address, over a connection of its own.
+"""First contact over TCP: sends one frame to an address, on a connection of its own.
 
-Nobody may be there, and an address may be anybody's word: such a connection is tried once, ends with its
-frame, and only so many are under way.
+The address is unverified and may have no gateway behind it. So each connection is tried once and closed after
+its frame, and the number of concurrent connections is limited.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint
 
 AT_ONCE_MAX = 64
-"""Connections under way; a frame that finds so many is dropped."""
+"""The limit on concurrent connections. Further frames are dropped."""
 PATIENCE_S = 3.0
-"""How long a connection may take to be accepted, and its frame to be sent."""
+"""The timeout for connecting and sending the frame."""
 
 
 class SingleFrames:
-    """Sends frames that nobody waits for."""
+    """Sends one-off frames on a best-effort basis."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class SingleFrames:
         return self._in_flight
 
     async def run(self) -> None:
-        """Serve until cancelled. Frames handed over before and after this are dropped."""
+        """Serve until cancelled. Frames submitted while this is not running are dropped."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             try:
@@ -54,7 +54,7 @@ class SingleFrames:
                 self._nursery = None
 
     def send(self, destination: Endpoint, data: bytes) -> None:
-        """Never blocks."""
+        """Send a frame in the background. Never blocks."""
         if self._nursery is None:
             self._counts.add(Count.FRAMES_DROPPED)
             return

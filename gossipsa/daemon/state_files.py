@@ -1,7 +1,10 @@
-"""What a gateway keeps over restarts: the newest trust list, where members of the mesh were reached, whose
-clients it has told to come, which service addresses are pinned, and whether it is being drained.
+"""Reads and writes the files in the state directory, which survive restarts.
 
-Nothing in it is secret, and nothing is needed: without it a gateway starts with what its configuration names.
+They hold the newest trust list, renewed mesh identities, the members' addresses, the owners whose clients
+this gateway has redirected, pinned service addresses, and the drain flag. None is secret or required: without
+them a gateway starts from its configuration.
+
+The `write_*` functions raise OSError on failure, and then leave the previous contents in place.
 """
 
 from __future__ import annotations
@@ -38,19 +41,19 @@ CALLED_FILE = "called"
 PINNED_FILE = "pinned"
 IDENTITIES_FILE = "identities"
 FORMAT_FILE = "format"
-"""Tells what the directory is, and of which format its lists are; the first release passes it over."""
+"""Identifies the directory and the format of its lists. The first release ignores it."""
 DRAINED_FILE = "drained"
-"""Empty: that it is there says all, and a full disk may still have room for it."""
+"""An empty marker file, which can often be created even on a full disk."""
 _FORMAT = f"{TextKind.STATE.value}:\nState that gossipsa keeps across restarts. It contains no secrets.\n"
 _PINS_MAX = 1_024
 _BYTES_MAX = 64 << 10
-"""Of a list: what is longer was not written by us."""
+"""The most that is read of a list. gossipsa never writes a longer one."""
 
 logger = logging.getLogger(__name__)
 
 
 def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
-    """The list that was kept, if it follows from the configured one; else that."""
+    """The stored trust list if it is a valid successor of the configured one, or else the configured one."""
     file = directory / TRUST_FILE
     if not file.exists():
         return configured
@@ -67,7 +70,7 @@ def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
 
 
 def newest_identity(configured: MeshIdentity, directory: Path) -> MeshIdentity:
-    """The identity that the mesh brought here in place of the configured one, if it did."""
+    """The newest stored renewal of the configured mesh identity, or else the configured identity."""
     renewed = [identity for identity in _kept_identities(directory) if identity.renews(configured)]
     return max(renewed, key=lambda identity: identity.not_before_s, default=configured)
 
@@ -78,22 +81,22 @@ def read_renewed(directory: Path) -> tuple[bytes, ...]:
 
 
 def read_members(directory: Path) -> tuple[Endpoint, ...]:
-    """Where members were; what cannot be read is left out."""
+    """The stored addresses of mesh members; empty if the file is unreadable."""
     return _read_list(directory / MEMBERS_FILE, parse_endpoint, REMEMBERED_MAX)
 
 
 def read_called_owners(directory: Path) -> tuple[GatewayInstance, ...]:
-    """Whose clients an earlier boot told to come; a list that cannot be read is left out."""
+    """The owners whose clients an earlier instance redirected; empty if the file is unreadable."""
     return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
 
 
 def read_pins(directory: Path) -> tuple[IpAddress, ...]:
-    """Service addresses that the operator had pinned here; a list that cannot be read is left out."""
+    """The service addresses that the operator pinned here; empty if the file is unreadable."""
     return _read_list(directory / PINNED_FILE, ip_address, _PINS_MAX)
 
 
 def is_drained(directory: Path) -> bool:
-    """True if the operator had the gateway drained, and not used again."""
+    """Whether the operator has drained the gateway and not undrained it since."""
     try:
         return (directory / DRAINED_FILE).exists()
     except OSError as error:
@@ -102,33 +105,33 @@ def is_drained(directory: Path) -> bool:
 
 
 def write_trust_list(directory: Path, trust_list: bytes) -> None:
-    """Keeps an encoded trust list. Raises OSError; then the one before is still there."""
+    """Store an encoded trust list."""
     _put(directory / TRUST_FILE, trust_list_text(trust_list))
 
 
 def write_identities(directory: Path, identities: Iterable[bytes]) -> None:
-    """Keeps encoded identities. Raises OSError; then those before are still there."""
+    """Store encoded mesh identities."""
     _put(directory / IDENTITIES_FILE, b"".join(map(identity_text, identities)))
 
 
 def write_members(directory: Path, endpoints: Iterable[Endpoint]) -> None:
-    """Keeps where members are. Raises OSError; then what was kept before is still there."""
+    """Store the addresses of mesh members."""
     _put(directory / MEMBERS_FILE, "".join(f"{endpoint}\n" for endpoint in endpoints).encode())
 
 
 def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:
-    """Keeps whose clients were told to come. Raises OSError; then what was kept before is still there."""
+    """Store the owners whose clients this gateway has redirected."""
     lines = [f"{owner.boot.hex()} {owner.gateway}\n" for owner in owners]
     _put(directory / CALLED_FILE, "".join(lines).encode())
 
 
 def write_pins(directory: Path, addresses: Iterable[IpAddress]) -> None:
-    """Keeps which addresses are pinned. Raises OSError; then what was kept before is still there."""
+    """Store the pinned service addresses."""
     _put(directory / PINNED_FILE, "".join(f"{address}\n" for address in addresses).encode())
 
 
 def write_drained(directory: Path, *, draining: bool) -> None:
-    """Keeps whether the gateway is being drained. Raises OSError; then what was kept before holds."""
+    """Create or remove the drain marker."""
     if draining:
         replace_file(directory / DRAINED_FILE, b"")
     else:
@@ -136,7 +139,7 @@ def write_drained(directory: Path, *, draining: bool) -> None:
 
 
 def _put(file: Path, data: bytes) -> None:
-    """Raises OSError."""
+    """Replace a file, first creating the format marker if it is missing. Raises OSError."""
     told = file.with_name(FORMAT_FILE)
     if not told.exists():
         replace_file(told, _FORMAT.encode())
@@ -153,7 +156,7 @@ def _kept_identities(directory: Path) -> tuple[MeshIdentity, ...]:
 
 
 def _read_list(file: Path, parse: Callable[[str], Item], items_max: int) -> tuple[Item, ...]:
-    """One item a line."""
+    """Parse a file with one item per line. A missing or invalid file gives no items."""
     try:
         told = file.with_name(FORMAT_FILE)
         if told.exists():
@@ -171,7 +174,7 @@ def _read_list(file: Path, parse: Callable[[str], Item], items_max: int) -> tupl
 
 
 def _parse_holder(line: str) -> GatewayInstance:
-    """Raises ValueError."""
+    """Parse an instance ID followed by a gateway name. Raises ValueError."""
     boot, _, name = line.partition(" ")
     if not name or len(boot) != 2 * BOOT_ID_BYTES:
         raise ValueError(f"{line[:80]!r} is not an instance ID followed by a gateway name")

@@ -1,4 +1,4 @@
-"""Writes what is to be kept over restarts, in a thread: a slow or full disk holds nobody up."""
+"""Writes the state files in a worker thread, so that a slow or full disk does not block the daemon."""
 
 from __future__ import annotations
 
@@ -38,17 +38,17 @@ Remembered = (
 
 _RETRY_S = 30.0
 _PATIENCE_S = 5.0
-"""A disk that takes longer over a file of a few bytes is in trouble."""
+"""How long `keep_now` waits. A healthy disk writes a few bytes much faster."""
 
 
 class StateKeeper:
-    """Of each kind the newest is written, again and again until the disk takes it.
+    """Writes the newest value of each kind of state, and retries until the write succeeds.
 
     Args:
-        directory: made if it is not there.
+        directory: the state directory, created if it is missing.
 
     Raises:
-        ConfigurationError: it cannot be made.
+        ConfigurationError: the directory cannot be created.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class StateKeeper:
         self._retry_s = retry_s
         self._waiting: dict[type, Remembered] = {}
         self._refused: dict[type, tuple[Remembered, str]] = {}
-        """Of each kind the last that the disk did not take, and why."""
+        """For each kind, the last value that could not be written, and the reason."""
         self._changed = trio.Event()
         self._tried = trio.Event()
         try:
@@ -70,12 +70,12 @@ class StateKeeper:
             ) from None
 
     def keep(self, effect: Remembered) -> None:
-        """Takes the place of what waits of the same kind. Never blocks."""
+        """Queue a value, replacing any pending one of the same kind. Never blocks."""
         self._waiting[type(effect)] = effect
         self._changed.set()
 
     async def keep_now(self, request: DrainRequested) -> str:
-        """As `keep`, and says why the disk did not take it yet, or nothing if it did."""
+        """Queue a value and wait for the write. Returns why it failed, or an empty string on success."""
         self.keep(request)
         with trio.move_on_after(_PATIENCE_S):
             while self._waiting.get(type(request)) is request:

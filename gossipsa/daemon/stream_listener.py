@@ -1,4 +1,4 @@
-"""Incoming mesh streams. Nobody is trusted here: who sent a frame shows when the core opens it."""
+"""Accepts the mesh's TCP connections. Peers are untrusted here: the core authenticates each frame."""
 
 from __future__ import annotations
 
@@ -29,22 +29,24 @@ _ACCEPT_PAUSE_S = 0.1
 
 
 class StreamLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """What strangers may use up."""
+    """Limits on the resources that unauthenticated peers can use."""
 
     connections_max: int
-    """Incoming connections at once. One more closes the one that has been silent longest. There are fewer if
-    this process may open few files: half of those at most."""
+    """The limit on incoming connections, capped at half of the process's limit on open files. A further
+    connection evicts the one that has been idle longest.
+    """
     frame_s: float = 20.0
     """How long a frame may take from its first byte to its last."""
     idle_s: float = 900.0
     """How long a connection may be silent between frames."""
     unfinished_bytes_max: int = 64 << 20
-    """What all unfinished frames may hold. Beyond that the connection with the longest one is closed: first
-    of those that never delivered any."""
+    """The limit on all incomplete frames together. Beyond it, the connection with the largest one is
+    closed, preferring connections that never delivered a frame.
+    """
 
 
 def open_listener(listen: Endpoint) -> socket.socket:
-    """Opens, binds and listens.
+    """Open the mesh's listening TCP socket.
 
     Raises:
         ConfigurationError: the address cannot be bound.
@@ -71,14 +73,14 @@ class _Connection(msgspec.Struct, kw_only=True, eq=False):
     heard_s: float
     has_delivered: bool = False
     held_bytes: int = 0
-    """Of an unfinished frame."""
+    """The buffered size of its incomplete frame."""
 
 
 class StreamListener:
-    """Accepts streams and passes their frames on.
+    """Accepts connections and passes their frames to the core.
 
     Args:
-        tcp: listening and non-blocking; stays the caller's to close.
+        tcp: a listening, non-blocking socket, which the caller closes.
     """
 
     def __init__(
@@ -129,12 +131,12 @@ class StreamListener:
             self._evict_silent()
 
     def _evict_silent(self) -> None:
-        """Close the least useful connection: first those that never said anything."""
+        """Close the connection that has been idle longest, preferring those that never delivered a frame."""
         silent = min(self._connections, key=lambda other: (other.has_delivered, other.heard_s))
         self._evict(silent, "closed to make room for a new connection")
 
     def _hold(self, connection: _Connection, held_bytes: int) -> None:
-        """A connection has so much of an unfinished frame now."""
+        """Account for a connection's incomplete frame, and evict a connection if the total is too large."""
         self._held_bytes += held_bytes - connection.held_bytes
         connection.held_bytes = held_bytes
         if self._held_bytes > self._limits.unfinished_bytes_max:
@@ -200,7 +202,7 @@ class StreamListener:
             if reader.is_between_frames:
                 deadline_s = trio.current_time() + self._limits.idle_s
             elif frames or was_between_frames:
-                # A new frame began; bytes that merely go on with it do not give it more time.
+                # A new frame has begun. Further bytes of the same frame do not extend the deadline.
                 deadline_s = trio.current_time() + self._limits.frame_s
 
 

@@ -1,4 +1,4 @@
-"""Outgoing mesh streams: a connection and a bounded queue for each gateway; nobody waits for another."""
+"""Outgoing mesh TCP connections. Each gateway has its own bounded queue, so none delays another."""
 
 from __future__ import annotations
 
@@ -21,35 +21,37 @@ from gossipsa.daemon.udp import family_of
 from gossipsa.identifiers import Endpoint, GatewayName
 
 _KEEPALIVE_IDLE_S = 15
-"""Deaths are the mesh's to find, at a constant cost; every 2 s, 31 idle streams cost 1,600 bytes a second."""
+"""Long, because failure detection is the membership protocol's job and has a constant cost there. At 2 s,
+keepalives on 31 idle connections would cost 1,600 bytes a second.
+"""
 _KEEPALIVE_INTERVAL_S = 5
 _GATEWAYS_MAX = 1024
 _WRITE_BYTES_MAX = 64 << 10
 _STUCK_CONNECTIONS = 2
 _SHORT_BYTES = 536
-"""What fits the shortest segment that every path carries is not lost for its length."""
+"""The minimum MSS. A write up to this size cannot be lost to a path MTU problem."""
 
 
 class SenderLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How long is waited for a gateway, and how much is kept for it meanwhile."""
+    """Timeouts and queue limits for the connection to one gateway."""
 
     frames_max: int = 1024
-    """Frames that wait for one gateway; the oldest is dropped for one more."""
+    """The limit on queued frames. Beyond it, the oldest is dropped."""
     bytes_max: int = 16 << 20
-    """Bytes that wait for one gateway."""
+    """The limit on queued bytes."""
     connect_s: float = 3.0
-    """How long a connection may take to be accepted."""
+    """The timeout for connecting."""
     send_s: float = 5.0
-    """How long sent bytes may stay unacknowledged (TCP_USER_TIMEOUT), and one write unfinished."""
+    """The timeout for unacknowledged data (TCP_USER_TIMEOUT), and for one write."""
     backoff_first_s: float = 0.05
     backoff_max_s: float = 2.0
-    """Pause after a connection that failed: doubled each time, plus up to a half by chance."""
+    """The longest pause after a failed connection. The pause doubles each time, plus up to 50% jitter."""
     backoff_news_s: float = 0.25
-    """Longest pause while frames wait."""
+    """The longest pause while frames are queued."""
 
 
-class _Lane:
-    """What waits for one gateway."""
+class _Outbox:
+    """The send queue and connection state for one gateway."""
 
     def __init__(self, name: GatewayName, destination: Endpoint) -> None:
         self.name = name
@@ -60,13 +62,13 @@ class _Lane:
         self.is_connected = False
         self.written = trio.Event()
         self.stuck_bytes = 0
-        """Length of the segments that were sent in vain; 0 once all arrives."""
+        """The size of the segments that are being lost; 0 if all arrive."""
         self.stuck_connections = 0
-        """How many in a row were accepted, and stood still."""
+        """How many consecutive connections were accepted and then stalled."""
         self.scope = trio.CancelScope()
 
     def take_some(self) -> list[bytes]:
-        """The oldest frames, at least one: what one system call takes."""
+        """Dequeue the oldest frames, as many as fit one write and at least one."""
         frames = [self.frames.popleft()]
         size = len(frames[0])
         while self.frames and size + len(self.frames[0]) <= _WRITE_BYTES_MAX:
@@ -81,10 +83,10 @@ class _Lane:
 
 
 class StreamSender:
-    """Keeps a connection to each gateway that there was something to say to, or will be.
+    """Maintains a connection to each gateway that the core has opened one to, or sent a frame to.
 
     Args:
-        report: tells the operator.
+        report: writes an event to the log.
     """
 
     def __init__(
@@ -93,20 +95,20 @@ class StreamSender:
         self._limits = limits
         self._counts = counts
         self._report = report
-        self._lanes: dict[GatewayName, _Lane] = {}
+        self._lanes: dict[GatewayName, _Outbox] = {}
         self._nursery: trio.Nursery | None = None
-        # For nothing but the spread of retries.
+        # Used only for retry jitter.
         self._random = random.Random()
 
     def connected(self) -> int:
-        """Connections that are up."""
+        """The number of established connections."""
         return sum(lane.is_connected for lane in self._lanes.values())
 
     def waiting_frames(self) -> int:
         return sum(len(lane.frames) for lane in self._lanes.values())
 
     async def run(self) -> None:
-        """Serve until cancelled. Frames handed over before this wait in their queues."""
+        """Serve until cancelled. Frames submitted earlier stay queued until then."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             for name, lane in self._lanes.items():
@@ -114,22 +116,22 @@ class StreamSender:
             try:
                 await trio.sleep_forever()
             finally:
-                # The core may still be in the middle of its work: what it says now is queued, and lost.
+                # The core may still be running. Frames that it sends from now on are queued but never sent.
                 self._nursery = None
 
     def open(self, to: GatewayName, destination: Endpoint) -> None:
-        """Connects, so that the first frame need not wait."""
+        """Connect in advance, so that the first frame is not delayed."""
         self._lane(to, destination)
 
     def close(self, to: GatewayName) -> None:
-        """Ends the connection to a gateway; what waits for it is dropped."""
+        """Close the connection to a gateway, and drop its queued frames."""
         lane = self._lanes.pop(to, None)
         if lane is not None:
             self._counts.add(Count.FRAMES_DROPPED, len(lane.frames))
             lane.scope.cancel()
 
     def send(self, to: GatewayName, destination: Endpoint, data: bytes) -> None:
-        """Queues a frame. Never blocks; what does not fit pushes out the oldest."""
+        """Queue a frame, dropping the oldest ones if the queue is full. Never blocks."""
         lane = self._lane(to, destination)
         if lane is None:
             self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
@@ -142,7 +144,7 @@ class StreamSender:
             self._counts.unsent(Count.FRAMES_DROPPED, destination, QUEUE_FULL)
         lane.wake()
 
-    def _lane(self, name: GatewayName, destination: Endpoint) -> _Lane | None:
+    def _lane(self, name: GatewayName, destination: Endpoint) -> _Outbox | None:
         lane = self._lanes.get(name)
         if lane is not None and lane.destination != destination:
             lane.destination = destination
@@ -150,19 +152,19 @@ class StreamSender:
         if lane is None:
             if len(self._lanes) >= _GATEWAYS_MAX:
                 return None
-            lane = self._lanes[name] = _Lane(name, destination)
+            lane = self._lanes[name] = _Outbox(name, destination)
             if self._nursery is not None:
                 self._nursery.start_soon(self._serve, lane, name=f"stream to {name}")
         return lane
 
-    async def _serve(self, lane: _Lane) -> None:
+    async def _serve(self, lane: _Outbox) -> None:
         with lane.scope:
             while True:
                 with RequestBoundary(f"connection to {lane.destination}", self._report, gateway=lane.name):
                     await self._keep_connected(lane)
                 await trio.sleep(self._limits.backoff_max_s)
 
-    async def _keep_connected(self, lane: _Lane) -> None:
+    async def _keep_connected(self, lane: _Outbox) -> None:
         backoff_s = self._limits.backoff_first_s
         while True:
             destination = lane.destination
@@ -181,14 +183,15 @@ class StreamSender:
                 stream.socket.close()
             if sent_any:
                 backoff_s = self._limits.backoff_first_s
-            # A gateway that accepts and closes at once must not be hammered.
+            # Back off here too, in case the gateway accepts connections and closes them at once.
             await self._pause(lane, backoff_s)
             backoff_s = min(2 * backoff_s, self._limits.backoff_max_s)
 
-    async def _pause(self, lane: _Lane, pause_s: float) -> None:
-        """Wait before the next try, but not long if there is something to send, or becomes.
+    async def _pause(self, lane: _Outbox, pause_s: float) -> None:
+        """Wait before reconnecting, but only briefly if frames are queued or arrive meanwhile.
 
-        A gateway that was dead for long and is back has to be told much: it does not wait for our patience.
+        A gateway that returns after a long outage has much to catch up on, and should not wait out the
+        backoff.
         """
         if lane.frames:
             pause_s = min(pause_s, self._limits.backoff_news_s)
@@ -223,8 +226,8 @@ class StreamSender:
             raise
         return trio.SocketStream(plain)  # Sets TCP_NODELAY.
 
-    async def _look_for_stuck(self, lane: _Lane, stream: trio.SocketStream) -> None:
-        """If one connection after the other is accepted and stands still, long packets get lost."""
+    async def _look_for_stuck(self, lane: _Outbox, stream: trio.SocketStream) -> None:
+        """Report a path MTU black hole when consecutive connections are accepted and then stall."""
         while True:
             await lane.written.wait()
             lane.written = trio.Event()
@@ -241,12 +244,14 @@ class StreamSender:
                     )
                     self._report(Report(event="stream-stuck", gateway=lane.name, detail=detail))
 
-    async def _use(self, lane: _Lane, stream: trio.SocketStream, destination: Endpoint) -> bool:
-        """Send what waits until the connection breaks or its gateway moves. True if anything was sent."""
+    async def _use(self, lane: _Outbox, stream: trio.SocketStream, destination: Endpoint) -> bool:
+        """Send queued frames until the connection breaks or the address changes. True if any were sent."""
         sent_any = False
 
         async def watch(scope: trio.CancelScope) -> None:
-            """The other side never speaks on this connection: whatever comes is its end."""
+            """Cancel `scope` when the connection ends. The peer never sends data, so any read means the
+            end.
+            """
             with contextlib.suppress(trio.BrokenResourceError, trio.ClosedResourceError, OSError):
                 await stream.receive_some(1)
             scope.cancel()

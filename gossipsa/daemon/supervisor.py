@@ -1,5 +1,4 @@
-"""What a supervisor hands down and wants to hear: the protocols of sd_listen_fds(3), sd_notify(3) and
-sd_watchdog_enabled(3)."""
+"""The systemd service protocols: sd_listen_fds(3), sd_notify(3) and sd_watchdog_enabled(3)."""
 
 from __future__ import annotations
 
@@ -13,9 +12,9 @@ _DESCRIPTORS_MAX = 16
 
 
 def inherited_sockets(environment: MutableMapping[str, str], *, pid: int) -> dict[str, socket.socket]:
-    """Takes the sockets passed to this process, by name, and the variables out of the environment.
+    """Return the sockets passed to this process by name, and remove the LISTEN_* variables.
 
-    Without names a single socket is the HA socket.
+    If no names are given, the first socket is the HA socket.
     """
     count_text = environment.pop("LISTEN_FDS", "")
     pid_text = environment.pop("LISTEN_PID", "")
@@ -34,7 +33,7 @@ def inherited_sockets(environment: MutableMapping[str, str], *, pid: int) -> dic
 
 
 def notify_supervisor(environment: Mapping[str, str], state: str) -> bool:
-    """Says `READY=1`, for example. False if nobody listens."""
+    """Send a state such as `READY=1` to the supervisor. Returns False if it could not be sent."""
     path = environment.get("NOTIFY_SOCKET", "")
     if not path.startswith(("/", "@")):
         return False
@@ -49,7 +48,7 @@ def notify_supervisor(environment: Mapping[str, str], state: str) -> bool:
 
 
 def watchdog_interval_s(environment: Mapping[str, str], *, pid: int) -> float | None:
-    """After how long of silence the supervisor ends this process; None if it does not."""
+    """The supervisor's watchdog timeout for this process; None if there is no watchdog."""
     text = environment.get("WATCHDOG_USEC", "")
     if environment.get("WATCHDOG_PID", str(pid)) != str(pid) or not text.isascii() or not text.isdigit():
         return None
@@ -59,12 +58,12 @@ def watchdog_interval_s(environment: Mapping[str, str], *, pid: int) -> float | 
 async def feed_watchdog(
     environment: Mapping[str, str], *, pid: int, is_well: Callable[[float], bool]
 ) -> None:
-    """Tell the supervisor that all is well, until cancelled, for as long as it is.
+    """Send watchdog keepalives for as long as the daemon makes progress, until cancelled.
 
     Args:
-        is_well: whether work went on within so many seconds.
+        is_well: returns whether the daemon has made progress within the given number of seconds.
     """
-    # Not at the top: `gossipsa ha-guard hold` uses this module, and charon waits for it at boot.
+    # Imported late: `gossipsa ha-guard hold` uses this module, and charon waits for it at boot.
     import trio  # noqa: PLC0415
 
     interval_s = watchdog_interval_s(environment, pid=pid)

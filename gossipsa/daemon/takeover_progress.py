@@ -1,4 +1,4 @@
-"""Tells once a second how far the takeovers here are, while there are any."""
+"""Reports the progress of takeovers on this gateway once a second, while any is running."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ _WAITING = (
 
 
 class ProgressWatch:
-    """Follows takeovers by what the gateway says of itself.
+    """Derives takeover progress from the gateway's status and event counts.
 
     Args:
-        is_busy: cheap to ask: whether clients are being installed.
-        roles: clients whose record is here, by role, as in `GatewayStatus`.
-        events: how often each event happened.
+        is_busy: a cheap test of whether clients are being installed.
+        roles: returns the number of clients by role, as in `GatewayStatus`.
+        events: how often each event has happened.
 
     Attributes:
-        latest: of the takeovers under way; None if there are none.
+        latest: the current progress; None if no takeover is running.
     """
 
     def __init__(
@@ -50,15 +50,15 @@ class ProgressWatch:
         self._begun = trio.Event()
 
     def look(self) -> None:
-        """Something was done for a client: there may be a takeover."""
+        """Wake the watcher, because an operation on a client may mean that a takeover has begun."""
         self._begun.set()
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Sample and report the progress until cancelled."""
         before = last = self._events.get(_MOVED, 0)
         while True:
             if self.latest is None:
-                # A gateway at rest is left asleep.
+                # Do not poll on an idle gateway.
                 await self._begun.wait()
                 self._begun = trio.Event()
             await trio.sleep(_INTERVAL_S)

@@ -20,7 +20,7 @@ from gossipsa.wire.sessions import DATAGRAM_BYTES_MAX
 _BUFFER_BYTES = 4 << 20
 _BATCH_MAX = 64
 _ENDPOINTS_MAX = 4_096
-"""Whose addresses are kept as sockets take and give them: a datagram costs much else."""
+"""The size of the address conversion caches. Conversion would be a large part of a datagram's cost."""
 
 _SOCKET_UNUSABLE = frozenset({errno.EBADF, errno.ENOTSOCK})
 """Every other error loses one datagram. Other gateways choose the destinations, and the route to one can fail
@@ -29,7 +29,7 @@ with any errno: WireGuard, for example, returns ENOKEY."""
 
 @lru_cache(maxsize=_ENDPOINTS_MAX)
 def socket_address(endpoint: Endpoint, family: socket.AddressFamily) -> tuple[str, int]:
-    """An endpoint as a socket of that family takes it: a dual-stack IPv6 socket reaches IPv4 mapped."""
+    """Convert an endpoint to a socket address. On a dual-stack socket, IPv4 addresses are mapped."""
     host = str(endpoint.address)
     if family == socket.AF_INET6 and endpoint.address.version == 4:
         host = f"::ffff:{host}"
@@ -38,7 +38,7 @@ def socket_address(endpoint: Endpoint, family: socket.AddressFamily) -> tuple[st
 
 @lru_cache(maxsize=_ENDPOINTS_MAX)
 def endpoint_of(address: tuple[str, int] | tuple[str, int, int, int]) -> Endpoint:
-    """What a socket says about its peer, without scope and without IPv4 mapping."""
+    """Convert a socket address to an endpoint, without the scope ID and the IPv4 mapping."""
     found = ip_address(address[0].partition("%")[0])
     if isinstance(found, IPv6Address) and found.ipv4_mapped is not None:
         found = found.ipv4_mapped
@@ -71,11 +71,11 @@ def open_udp(listen: Endpoint) -> socket.socket:
 
 
 class MeshSocket:
-    """Sends and receives sealed datagrams.
+    """Sends and receives the mesh's encrypted datagrams.
 
     Args:
-        udp: bound and non-blocking; stays the caller's to close.
-        unread: gets what arrives.
+        udp: a bound, non-blocking socket, which the caller closes.
+        unread: the queue for received datagrams.
     """
 
     def __init__(self, udp: socket.socket, *, unread: UnreadDatagrams, counts: Counts) -> None:
@@ -95,10 +95,10 @@ class MeshSocket:
             self._counts.add(Count.DATAGRAMS_SENT)
 
     async def receive(self, wake: Callable[[], None]) -> None:
-        """Take what arrives until cancelled.
+        """Receive datagrams into the queue until cancelled.
 
         Args:
-            wake: is called when something has.
+            wake: called after each batch.
         """
         while True:
             await trio.lowlevel.wait_readable(self._udp)

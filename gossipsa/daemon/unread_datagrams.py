@@ -1,7 +1,7 @@
-"""Datagrams that wait for the core: the newest is handled first, and one that waited too long never.
+"""The queue of received mesh datagrams: newest first, and stale ones are dropped.
 
-A gateway that has less time than work would otherwise read ever older ones and answer nobody in time. Taken
-for dead, it would make work for all others: a mesh on too few processors would never come out of that.
+With a FIFO queue, an overloaded gateway would fall ever further behind and answer no probe in time. It would
+be declared dead, which adds load on all others, and a mesh that is short of CPU would never recover.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.counts import Count, Counts
 
 WORTH_READING_NS = 200_000_000
-"""How long a datagram is worth handling: its sender has given up by then, or has sent it again."""
+"""The age at which a datagram is stale: its sender has given up or retransmitted by then."""
 
 _WAITING_MAX = 4096
 
 
 class UnreadDatagrams:
-    """Filled by the socket's reader, and emptied by the core's loop."""
+    """A bounded LIFO queue, filled by the socket's reader and emptied by the run loop."""
 
     def __init__(self, *, counts: Counts, clock_ns: Callable[[], int] = monotonic_ns) -> None:
         self._counts = counts
@@ -31,14 +31,14 @@ class UnreadDatagrams:
         return len(self._waiting)
 
     def put(self, datagram: DatagramReceived) -> None:
-        """One more waits. The oldest makes room for it if there are too many, and is counted."""
+        """Add a datagram. If the queue is full, the oldest is dropped and counted."""
         if len(self._waiting) == _WAITING_MAX:
             self._waiting.popleft()
             self._counts.add(Count.DATAGRAMS_UNREAD)
         self._waiting.append((self._clock_ns(), datagram))
 
     def take(self) -> DatagramReceived | None:
-        """The newest one; None if all that wait are too old, which are dropped and counted."""
+        """Remove and return the newest datagram. If that is stale, drop and count all, and return None."""
         if not self._waiting:
             return None
         arrived_ns, datagram = self._waiting.pop()

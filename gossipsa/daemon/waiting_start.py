@@ -1,9 +1,10 @@
-"""Starts a release that cannot take another one's place by itself, in the place of the running daemon:
+"""Starts a release that lacks `run --replace` as the successor of the running daemon.
 
-    PYTHON waiting_start.py PROGRAM CONFIGURATION
+Usage: `PYTHON waiting_start.py PROGRAM CONFIGURATION`
 
-The Python of that release runs this as a file, so nothing of ours is imported here. All that takes time is
-done while the running daemon still serves. Standard input is a socket, which that one closes by its end.
+That release's interpreter runs this file as a script, so it must import nothing from the current release. All
+slow loading happens while the old daemon still runs. Standard input is a socket: this script writes to it
+when it is ready, and reads EOF once the old daemon has exited.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ from importlib import import_module
 from pathlib import Path
 
 _PARTS = ("daemon.main", "strongswan.adapter", "kernel.xfrm.kernel")
-"""What the first release loads when it runs."""
+"""The modules that the first release imports when it runs, by their paths in that release."""
 
 
 def main(program: str, configuration: str) -> int:
-    """Returns the exit status of the release."""
-    # Its modules have the names of ours beside this file.
+    """Load the release, wait for the old daemon to exit, and run the release. Returns its exit status."""
+    # Remove this directory from the path, so that our modules cannot shadow others.
     own = Path(__file__).parent
     sys.path[:] = [path for path in sys.path if Path(path) != own]
-    # Turned on again by the release, when it has loaded all.
+    # The release enables the collector again once it has loaded.
     gc.disable()
     run: Callable[[list[str]], int] = runpy.run_path(program, run_name="program")["main"]
     with Path(os.devnull).open("w") as nowhere, contextlib.redirect_stdout(nowhere):
