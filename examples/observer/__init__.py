@@ -1,4 +1,9 @@
 """A second implementation of docs/internals/protocol.md, which shares no code with gossipsa.
 
-It is a member that keeps no copies, and shows the mesh.
+The observer is a mesh member that holds no copies, and displays the mesh. Start with `observer`, which has
+the protocol logic and does no IO; `sockets` runs it, and `screen` shows its view.
+
+- Encoding: `form`, `kinds`.
+- Trust and encryption: `identity`, `introductions`, `noise`, `sessions`.
+- Membership: `members`, `probing`.
 """

@@ -51,17 +51,17 @@ class Update(NamedTuple):
         return self.state in (State.SUSPECT, State.FAILED)
 
     def own_words(self) -> bytes:
-        """What the member signs."""
+        """The bytes that the member signs."""
         said = (self.member, self.boot, self.incarnation, self.state == State.LEFT, self.address, self.port)
         return pack(("gossipsa member 1", *said, self.metadata, self.succeeds))
 
     def suspicion(self) -> bytes:
-        """What a witness signs."""
+        """The bytes that a witness signs."""
         return pack(("gossipsa suspect 1", self.member, self.boot, self.incarnation))
 
 
 def read_update(value: object) -> Update:
-    """Raises Garbage."""
+    """Decode an update. Raises Garbage."""
     update = Update(*_UPDATE(value))
     if update.accuses != bool(update.evidence) or not (update.accuses or update.is_complete):
         raise Garbage("a claim without proof")

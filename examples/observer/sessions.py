@@ -32,7 +32,7 @@ class Window:
         self._seen: set[int] = set()
 
     def check(self, counter: int) -> None:
-        """Raises Garbage."""
+        """Raise Garbage if a packet counter is replayed or outside the window."""
         if counter >= _STREAM_BIT or counter in self._seen or counter <= self._highest - _WINDOW:
             raise Garbage("replayed")
 

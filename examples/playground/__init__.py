@@ -1,6 +1,7 @@
 """`python -m examples.playground`: `gossipsa demo --web`, run from a checkout.
 
-With `--simulated`, the simulator replaces the daemons. That needs `sim`, which is not installed.
+Start with `__main__`. With `--simulated`, the module `simulated` replaces the daemons with the simulator.
+That needs the package `sim`, which exists only in a checkout.
 """
 
 from examples.moved import keep_old_paths

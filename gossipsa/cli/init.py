@@ -43,7 +43,7 @@ STRONGSWAN_CONF = find_file()
 CHARON_FILE = own_file(STRONGSWAN_CONF)
 _NAME_MAX = 64
 _REQUEST_FILE = "init-request"
-"""Beside the private key. A repeated run takes the name, site and zone from it."""
+"""The last request, stored beside the private key. A repeated run takes the name, site and zone from it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +54,7 @@ class HostFound:
     charon: CharonFacts | None
     why_no_charon: str
     settings: dict[str, str]
-    """Of strongswan.conf."""
+    """The settings of strongswan.conf."""
 
 
 class _Labels(NamedTuple):

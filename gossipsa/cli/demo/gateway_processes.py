@@ -63,7 +63,7 @@ class GatewayProcess:
         self._process.kill()
 
     def terminate(self) -> None:
-        """SIGTERM, if it still runs."""
+        """Send SIGTERM if the daemon is still running."""
         if self._process.returncode is None:
             self._process.terminate()
 
@@ -72,7 +72,7 @@ class GatewayProcess:
         return self._process.pid
 
     async def wait(self) -> None:
-        """Return when the process has ended."""
+        """Wait for the process to exit."""
         await self._process.wait()
 
     def check_alive(self) -> None:
@@ -100,7 +100,7 @@ class GatewayProcess:
         return answer
 
     async def _ask_all(self, op: str, requests: Sequence[dict[str, object]]) -> list[dict[str, Any]]:
-        """The answers to requests of one kind, sent one right after the other."""
+        """Send several requests of one kind back to back, and return their answers."""
         lines = b"".join(json.dumps({"op": op, **request}).encode() + b"\n" for request in requests)
         received = bytearray()
         left = len(requests)
@@ -119,15 +119,15 @@ class GatewayProcess:
         return answers
 
     async def status(self) -> GatewayStatus:
-        """What `gossipsa status` shows. Raises as `ask`."""
+        """The daemon's status. Raises the same errors as `ask`."""
         return msgspec.convert(await self.ask("status"), GatewayStatus)
 
     async def summary(self) -> GatewayStatus:
-        """The same without the clients. Raises as `ask`."""
+        """The daemon's status without the list of clients. Raises the same errors as `ask`."""
         return msgspec.convert(await self.ask("summary"), GatewayStatus)
 
     async def offer(self, clients: Sequence[tuple[ClientId, ClientState]]) -> None:
-        """Hand over clients as if the daemon's own IKE had negotiated them. Raises as `ask`."""
+        """Add clients as if the gateway's IKE daemon had negotiated them. Raises the same errors as `ask`."""
         for start in range(0, len(clients), _OFFERED_AT_ONCE):
             part = clients[start : start + _OFFERED_AT_ONCE]
             await self._ask_all(

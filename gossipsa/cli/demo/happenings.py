@@ -63,7 +63,7 @@ class EventFiles:
 
 
 def _complete_lines(file: Path, offset: int) -> tuple[list[bytes], int]:
-    """The lines that end after `offset`, and where the next one begins."""
+    """The complete lines after `offset`, and the offset of the next line."""
     try:
         with file.open("rb") as opened:
             opened.seek(offset)

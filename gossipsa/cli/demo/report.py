@@ -9,7 +9,7 @@ from gossipsa.cli.demo.timeline import TimelineEntry
 from gossipsa.plain_text import plural
 
 _FAILURES_SHOWN = 3
-"""Of each kind."""
+"""The limit applies to each kind of failed check."""
 
 
 def summary_of(verdict: Verdict, *, killed: str) -> str:

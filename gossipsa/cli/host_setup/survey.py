@@ -24,7 +24,7 @@ from gossipsa.identifiers import IpAddress
 
 _PROC = Path("/proc")
 _START_TIME_FIELD = 19
-"""Of /proc/PID/stat, counted from the field after the name: see proc(5)."""
+"""An index into /proc/PID/stat, counted from the field after the process name: see proc(5)."""
 _DAEMONS = ("charon", "charon-systemd")
 _PLUGIN_DIRECTORIES = (
     Path("/usr/lib/ipsec/plugins"),

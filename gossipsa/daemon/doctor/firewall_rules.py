@@ -37,7 +37,7 @@ class FirewallRule:
     """One rule."""
 
     text: str
-    """As it was printed."""
+    """The rule as iptables-save or nft printed it."""
     chain: str
     target: str
     """A verdict in capitals, such as ACCEPT or MASQUERADE, or the name of a chain."""

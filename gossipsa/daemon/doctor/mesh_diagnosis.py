@@ -72,9 +72,9 @@ class MeshReports:
 
     status: GatewayStatus
     examinations: Mapping[str, Examination] = field(default_factory=dict)
-    """By gateway, including the daemon's own."""
+    """The examinations by gateway, including the daemon's own."""
     statuses: Mapping[str, GatewayStatus] = field(default_factory=dict)
-    """Of other gateways, without clients."""
+    """The statuses of the other gateways, without clients."""
     silent: Sequence[str] = ()
     """Live gateways that were asked, and sent no usable examination."""
     older: Sequence[str] = ()

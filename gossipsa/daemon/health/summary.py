@@ -217,7 +217,7 @@ def _state(reasons: Iterable[Reason]) -> State:
 def _summary(health: Health, status: GatewayStatus | None) -> str:
     conditions = dict.fromkeys(each.condition for each in health.reasons)
     if health.unprotected:
-        # The count of clients says it already.
+        # The client counts in the summary line already show this.
         conditions.pop(Condition.CLIENTS_UNPROTECTED, None)
     parts = [_HEADLINES[each] for each in conditions if each in _HEADLINES][:1]
     if status is None:
