@@ -1,4 +1,4 @@
-"""One service address, as this gateway knows it."""
+"""This gateway's state for one service address."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ NO_EPOCH = Epoch(0, BootId(bytes(BOOT_ID_BYTES)))
 
 
 class ServiceAddress:
-    """What is known of it, and what is being done about it. `ServiceAddresses` and `Succession` write it."""
+    """The known claims to an address, and any takeover in progress. Written by `ServiceAddresses` and
+    `Election`."""
 
     __slots__ = (
         "address",
@@ -44,52 +45,53 @@ class ServiceAddress:
         self.address = address
         self.state = AddressState.ELSEWHERE
         self.claims: dict[GatewayName, AddressClaim] = {}
-        """Of other gateways, as they said last: the dead are among them."""
+        """The latest claim of each other gateway, including dead ones."""
         self.heard_ns: dict[GatewayName, int] = {}
-        """When they said so."""
+        """When each claim was received."""
         self.left_ns: int | None = None
-        """When its last holder said that it has it no more, and nobody else did."""
+        """When the last holder reported that it no longer has the address, if no other has claimed it
+        since."""
         self.heirs: tuple[GatewayName, ...] = ()
-        """Its takers, as that one had named them."""
+        """The standbys that the last holder had listed."""
         self.epoch = NO_EPOCH
-        """Ours, once we ask for it."""
+        """Our own epoch, set when we ask for the address."""
         self.promised = NO_EPOCH
-        """The highest one that another taker was granted."""
+        """The highest epoch granted to another standby."""
         self.doubted: GatewayName | None = None
-        """Whose death it is watched for; ourselves, if it belongs here and nobody holds it."""
+        """The holder that is suspected or dead; this gateway if it wants an address that has no holder."""
         self.is_dead = False
-        """True once the mesh says so too."""
+        """True once the mesh has declared `doubted` dead."""
         self.turn_ns = 0
-        """When the takers before us have had their time."""
+        """When our turn starts, after the standbys with higher priority have had theirs."""
         self.liveness: IkeLiveness | None = None
         self.is_silent = False
-        """True once nobody has answered us for long enough, since we asked the other takers."""
+        """True once our liveness probes have timed out, since we asked the other standbys."""
         self.asked: dict[GatewayName, None] = {}
-        """Takers that have yet to answer."""
+        """Standbys that have not answered our request yet."""
         self.questions: dict[GatewayName, Epoch] = {}
-        """Takers to whom we have yet to answer."""
+        """Requests from other standbys that we have not answered yet."""
         self.rival: GatewayName | None = None
-        """Who is at it in our place."""
+        """The standby that is taking the address instead of us."""
         self.passed_to: GatewayName | None = None
         self.reason = HoldReason.HOME
         self.since_ns = 0
-        """When we got it."""
+        """When we became the holder."""
         self.was_left_here = False
-        """True if an earlier boot of ours held it to its end."""
+        """True if our previous instance held the address until it stopped."""
         self.lost_ns = 0
-        """When we last released clients of it."""
+        """When we last released clients of this address."""
         self.keepers: tuple[GatewayName, ...] = ()
-        """Who has their copies."""
+        """The replicas of those released clients."""
         self.is_pinned = False
         self.returns = 0
-        """How often we gave it back to its home."""
+        """How often we have failed the address back to its home gateway."""
 
     @property
     def holder(self) -> GatewayName | None:
-        """Of the other gateways, the one with the highest epoch."""
+        """The other gateway whose claim has the highest epoch."""
         return max(self.claims, key=lambda name: self.claims[name].epoch, default=None)
 
     @property
     def highest(self) -> Epoch:
-        """The highest epoch that is known."""
+        """The highest known epoch of the address."""
         return max(self.epoch, self.promised, *(claim.epoch for claim in self.claims.values()))

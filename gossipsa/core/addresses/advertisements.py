@@ -1,4 +1,4 @@
-"""What others are told of the addresses that are here, and where copies of their clients belong."""
+"""Advertises this gateway's service addresses to the mesh, and places their clients' copies."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _ANSWER_NS = _S // 2
 
 
 class Advertisements(AddressComponent):
-    """All is said at once, to whom it concerns, at the end of a run of the core."""
+    """Collects the gateways that need an advertisement, and sends it at the end of a run of the core."""
 
     def __init__(
         self, shared: AddressDependencies, *, copies: Copies, paths: PathProbes | None = None
@@ -32,21 +32,22 @@ class Advertisements(AddressComponent):
         self._to_tell: dict[GatewayName, None] = {}
         self._has_changed = False
         self._turn = 0
-        """Of the gateways that live, who hears next what all know already."""
+        """Round-robin index of the live gateway that gets the periodic repeat."""
 
     def changed(self) -> None:
-        """Something is new for everybody."""
+        """Queue an advertisement to all live gateways."""
         self._has_changed = True
 
     def tell(self, name: GatewayName) -> None:
-        """One gateway may not know."""
+        """Queue an advertisement to one gateway."""
         self._to_tell[name] = None
 
     def review(self) -> None:
-        """Called about each second."""
+        """Repeat the advertisement to one gateway, or to all if a standby list changed. Call once a
+        second."""
         live = self._peers.live()
         if live:
-            # What was lost on its way would never be said again, and two might hold an address for good.
+            # Without repeats, one lost message could leave an address with two holders forever.
             self._turn = (self._turn + 1) % len(live)
             self.tell(live[self._turn])
         # mark: standby-list-changed
@@ -54,8 +55,10 @@ class Advertisements(AddressComponent):
             self.changed()
 
     def place_copies(self) -> None:
-        """The clients of an address have their copies where it would go, and all in the same order;
-        or where it has gone from here."""
+        """Place the copies of each address's clients on its standbys, in priority order.
+
+        For an address that has left this gateway, place them on its new holder.
+        """
         places: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
         for known in self._known:
             if known.state is AddressState.HELD:
@@ -71,7 +74,7 @@ class Advertisements(AddressComponent):
         return min(self._postponed_ns.values(), default=None)
 
     def send(self, *, now_ns: int) -> None:
-        """To whom it concerns."""
+        """Send the queued advertisements."""
         if self._has_changed:
             self._has_changed = False
             self._to_tell.update(dict.fromkeys(self._peers.live()))
@@ -128,5 +131,5 @@ class Advertisements(AddressComponent):
 
 
 def _may_have_clients(known: ServiceAddress, now_ns: int) -> bool:
-    """True while those that an earlier boot served there are yet to be found."""
+    """True while clients that our previous instance served at the address may still be found."""
     return known.reason is HoldReason.FOUND and known.was_left_here and now_ns - known.since_ns < SETTLING_NS

@@ -1,7 +1,8 @@
-"""How an address whose holder may be dead gets another one.
+"""Elects a new holder for a service address whose holder may be dead.
 
-The IKE daemon there is asked for a sign of life, and the other takers whether they hear one. The second
-question does not wait for the end of the first: the way to the clients is tried in the time that this saves.
+A standby sends liveness probes to the holder's IKE daemon, and asks other standbys, the witnesses, whether
+their probes are answered. It asks before its own probes time out, which saves time for probing the paths to
+the clients.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
 
 _WITNESSES = 2
 _QUESTIONS_A_VETO = 3
-"""An IKE daemon that answers is asked so often while one answer holds."""
+"""How often an IKE daemon that answers is probed during the time for which one answer vetoes a takeover."""
 
 
 class Election(AddressComponent):
-    """All addresses that are watched, or asked for.
+    """Runs the election for all addresses in the states WATCHED and ASKED.
 
     Args:
-        timers: of those that are asked for.
+        timers: the timeouts of addresses in the state ASKED.
         can_take: True if we could take an address now.
-        fire: moves an address on in the table; takes the time in nanoseconds.
+        fire: applies an event to an address's state machine, at a time in nanoseconds.
     """
 
     def __init__(
@@ -55,25 +56,25 @@ class Election(AddressComponent):
         return earliest(*[self._deadline_ns(self._known[address], now_ns) for address in self._watched])
 
     def tick(self, *, now_ns: int) -> None:
-        """Asks whoever is due."""
+        """Send the due probes, and advance each election."""
         for address in tuple(self._watched):
             self._watch(self._known[address], now_ns)
 
     def entered(self, known: ServiceAddress) -> None:
-        """An address is in another state."""
+        """Start or stop watching an address after its state changed."""
         if known.state in (AddressState.WATCHED, AddressState.ASKED):
             self._watched[known.address] = None
         else:
             self._watched.pop(known.address, None)
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
-        """An IKE daemon gave a sign of life, at one of the addresses where we asked."""
+        """Handle an IKE daemon's answer to a liveness probe, which vetoes a takeover in progress."""
         for known in [self._known[each] for each in self._watched]:
             if known.doubted == name and known.liveness is not None:
                 known.liveness.hear_answer(address, now_ns=now_ns)
                 # mark: address-already-answers
                 if known.state is AddressState.ASKED and self._verdict(known, now_ns) is IkeVerdict.ANSWERS:
-                    # Perhaps a taker that we do not hear was quicker.
+                    # A standby that we cannot reach may have taken the address first.
                     self._outbox.report(
                         "address-vetoed",
                         gateway=name,
@@ -89,7 +90,7 @@ class Election(AddressComponent):
             self._fire(known, AddressEvent.DOUBTED, now_ns)
 
     def liveness_of(self, known: ServiceAddress, name: GatewayName) -> IkeLiveness:
-        # Whoever wants an address that nobody holds lives at its own one.
+        # A gateway that only wants an unheld address is alive, so do not probe its own addresses.
         addresses = self._peers.ike_addresses(name) if name in known.claims else ()
         return IkeLiveness(name, tuple(dict.fromkeys((known.address, *addresses))), settings=self._takeover)
 
@@ -100,7 +101,7 @@ class Election(AddressComponent):
         known.questions.clear()
 
     def _watch(self, known: ServiceAddress, now_ns: int) -> None:
-        """Asks, answers those who ask us, and goes on if nobody is there."""
+        """Send probes, answer other standbys, and ask for the address if it is silent and our turn."""
         assert known.liveness is not None
         for probe in known.liveness.tick(now_ns=now_ns):
             self._outbox.do(probe)
@@ -110,9 +111,9 @@ class Election(AddressComponent):
                 self._await_witnesses(known, now_ns)
             return
         if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._priority.wait_ns(known)):
-            # Turns count from the end of a veto, which those before us may notice a question later.
+            # Turns count from the end of a veto, which earlier standbys may notice one probe later.
             known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _QUESTIONS_A_VETO
-        # Where no gateway has died nobody waits, and nothing is gained by asking early.
+        # If no gateway has died, no client is waiting, and asking early gains nothing.
         is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
         if is_due and all(self._priority.is_before(known, asker) for asker in known.questions):
@@ -127,7 +128,7 @@ class Election(AddressComponent):
         return known.liveness.verdict(round_trip_ns=self._round_trip_ns(known.doubted), now_ns=now_ns)
 
     def _outbid_askers(self, known: ServiceAddress) -> None:
-        """They come after us, and were quicker. The order holds: the first one is at the clients already."""
+        """Refuse lower-priority standbys that asked first. We are already taking the clients over."""
         questions, known.questions = known.questions, {}
         known.promised = max((known.promised, *questions.values()))
         for name, epoch in questions.items():
@@ -148,7 +149,7 @@ class Election(AddressComponent):
     def _round_trip_ns(self, name: GatewayName) -> int:
         if name != self._me.gateway:
             return self._peers.round_trip_ns(name)
-        # Whoever holds our address may be as far as anybody.
+        # An unknown holder of our address could be the most distant gateway.
         return max((self._peers.round_trip_ns(each) for each in self._peers.live()), default=0)
 
     def ask(self, known: ServiceAddress, now_ns: int) -> None:
@@ -165,7 +166,7 @@ class Election(AddressComponent):
             self._await_witnesses(known, now_ns)
 
     def _await_witnesses(self, known: ServiceAddress, now_ns: int) -> None:
-        """Nobody has answered us, and nothing else is in the way."""
+        """Our probes have timed out: wait a limited time for the witnesses that have not answered yet."""
         known.is_silent = True
         if not known.asked:
             self._fire(known, AddressEvent.GRANTED, now_ns)
@@ -175,7 +176,7 @@ class Election(AddressComponent):
 
     def hear_question(self, sender: GatewayInstance, question: AskForAddress, now_ns: int) -> None:
         known = self._known.meet(question.address)
-        # A witness may have told us of this very epoch before its question came.
+        # The same epoch is acceptable: a witness may have reported it before this request arrived.
         is_higher = question.epoch >= known.highest
         is_ours = known.state in OURS or known.state is AddressState.LEAVING
         if is_ours or not is_higher or question.epoch.boot != sender.boot:
@@ -190,14 +191,14 @@ class Election(AddressComponent):
             self.doubt(known, question.holder, now_ns)
             known.questions[sender.gateway] = question.epoch
             if known.state is AddressState.ASKED and not known.is_silent:
-                # We have yet to find out, and answer then.
+                # Our probes are undecided: go back to watching, and answer once they are decided.
                 self._fire(known, AddressEvent.VETOED, now_ns)
             elif known.state is not AddressState.WATCHED:
-                # We asked ourselves, and heard nobody.
+                # We have asked for the address too, and our probes were not answered.
                 self._answer(known, is_silent=True, now_ns=now_ns)
 
     def _answer(self, known: ServiceAddress, *, is_silent: bool, now_ns: int) -> None:
-        """Of several askers the one with the highest epoch gets it."""
+        """Answer the pending requests. If the holder is silent, grant the one with the highest epoch."""
         questions, known.questions = known.questions, {}
         best = max(questions, key=questions.__getitem__)
         for name, epoch in questions.items():
@@ -223,7 +224,7 @@ class Election(AddressComponent):
             return
         known.promised = max(known.promised, answer.known)
         if known.state is AddressState.HELD and answer.known > known.epoch and not known.claims:
-            # It remembers an earlier boot of ours. If anybody else holds the address, he says so himself.
+            # The sender remembers the epoch of our previous instance. Another holder would advertise itself.
             known.epoch = Epoch.above(answer.known.counter, self._me.boot)
             self._news.changed()
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
@@ -249,6 +250,6 @@ class Election(AddressComponent):
                 self._fire(known, AddressEvent.GRANTED, now_ns)
 
     def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
-        """Those that live, but for us and whoever is doubted."""
+        """The address's live standbys, except this gateway and the suspected holder."""
         others = self._takers.able(known.address)
         return [name for name in others if name != known.doubted and self._peers.is_live(name)]

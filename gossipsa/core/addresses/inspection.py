@@ -1,4 +1,4 @@
-"""What an operator sees of the service addresses that this gateway knows."""
+"""Builds the status of the known service addresses for operators."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ _S = 1_000_000_000
 
 
 class AddressInspection(AddressComponent):
-    """Changes nothing."""
+    """A read-only view of the address table."""
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
-        """All that are known, in their order."""
+        """The status of every known address, sorted by address."""
         counts = self._clients.count([known.address for known in self._known.held()], now_ns)
         homes = self._takers.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(

@@ -1,4 +1,4 @@
-"""Between the core and the host: from which clients any packet is worth hearing, and that one has come."""
+"""The effect and input with which the core watches for any packet from clients, to confirm a path."""
 
 from __future__ import annotations
 
@@ -8,16 +8,17 @@ from gossipsa.identifiers import Endpoint, IpAddress
 
 
 class ListenForClients(AddressEffect, frozen=True):
-    """Tell of whatever comes to a service address from these: ESP, keepalives. Answered by ClientHeard.
+    """Report any packet from these sources to a service address, such as ESP or NAT keepalives.
 
-    It takes the place of what was asked about the address before; no sources end it. Best effort.
+    The driver answers with `ClientHeard`, on a best-effort basis. This replaces the previous request for the
+    address, and an empty `sources` stops listening.
     """
 
     sources: tuple[IpAddress, ...]
 
 
 class ClientHeard(AddressInput, frozen=True):
-    """Something came to a service address from a client. ESP without UDP has the ports of IKE."""
+    """A client's packet arrived at a service address. For ESP without UDP, the endpoints have IKE's ports."""
 
     source: Endpoint
     destination: Endpoint

@@ -1,4 +1,4 @@
-"""What every part of `addresses` works with. `ServiceAddresses` makes the parts."""
+"""The shared dependencies and base class of this package's components, which `ServiceAddresses` creates."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gossipsa.identifiers import GatewayInstance
 
 
 class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
-    """What there is once a gateway."""
+    """The objects that all address components of a gateway share."""
 
     me: GatewayInstance
     settings: GatewaySettings
@@ -22,14 +22,14 @@ class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
     peers: Members
     """The other gateways."""
     takers: Standbys
-    """What they say that they can hold."""
+    """Which addresses the other gateways can hold."""
     clients: AddressClients
     outbox: Outbox
-    """Takes what is to be done, said and reported."""
+    """Collects effects, messages and events."""
 
 
 class AddressComponent:
-    """Has the shared things at hand."""
+    """Base class that exposes the shared dependencies as attributes."""
 
     def __init__(self, shared: AddressDependencies) -> None:
         self._me = shared.me

@@ -1,12 +1,14 @@
-"""Whether what is sent to a client from a service address is answered here.
+"""Tests whether a client's replies to a service address arrive at this gateway.
 
-An address that has just come may lead elsewhere still: a request sent from it would be answered to the
-gateway that held it before, whose IKE daemon gives an IKE_SA up for an answer to something that it never
-asked. So nothing authentic is sent before the way was tried: with an IKE_SA_INIT that the client can only
-refuse, from the address and the port that it speaks to. Its refusal, or whatever else it sends there, opens
-the way, for a moment: routing may change its mind. Some clients refuse nothing: of those that are waited for,
-the host tells any packet, ESP and keepalives too. One that sends nothing there, as after a redirect, is
-called all the same while no gateway is out of sight that could have the address.
+Just after an address has moved, the network may still route it to the former holder. That gateway's IKE
+daemon would receive the response to our request, and delete the IKE_SA because it never sent the request. So
+no authenticated request is sent until the path is open. The path is probed with an IKE_SA_INIT that the
+client can only reject, sent from the address and port that the client uses. The rejection, or any other
+packet from the client, opens the path, but only briefly, because routing may change again.
+
+Some clients do not answer the probe, so the host also reports ESP and keepalives from the clients that we are
+waiting for. A client that sends nothing to the address, as after a redirect, is still sent the request if all
+gateways that could hold the address are reachable.
 """
 
 from __future__ import annotations
@@ -25,19 +27,21 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 _MS = 1_000_000
 OPEN_NS = 1_000 * _MS
-"""How long one answer holds."""
+"""How long a path stays open after a packet from the client."""
 _UNANSWERED_NS = 1_000 * _MS
-"""A gateway that could take the address without our knowing is missed within that time."""
+"""How long to probe before trusting membership instead. An unreachable standby is noticed within this
+time."""
 _APART_NS = 20 * _MS
-"""Many clients may share an endpoint: one of them is enough."""
+"""Minimum interval between probes of one path. Many clients may share an endpoint, and one probe serves
+all."""
 _WAYS_MAX = 65_536
 _TELL_APART_NS = 100 * _MS
-"""Most clients have answered by then, and need not be listened for."""
+"""Minimum interval between `ListenForClients` updates. Most clients answer the probe sooner."""
 _LISTEN_NS = 60_000 * _MS
-"""After the last try: a client that sends nothing for so long has gone."""
+"""How long to listen after the last probe. A client that is silent for this long is gone."""
 
 Way = tuple[Endpoint, Endpoint]
-"""Our end, and the client's."""
+"""A path: our endpoint and the client's."""
 
 
 class _Test:
@@ -49,20 +53,20 @@ class _Test:
             spi_i=self.spi, key_exchange=entropy(KEY_EXCHANGE_BYTES), nonce=entropy(NONCE_BYTES_MIN)
         )
         self.first_ns: int | None = None
-        """When it was sent first, since the address is here."""
+        """When the probe was first sent since the address arrived here."""
         self.sent_ns: int | None = None
         self.awaited_ns: int | None = None
-        """Since then any packet of the client is worth hearing; None if none is."""
+        """When listening for the client's packets was last started or extended; None if not listening."""
         self.waiting: dict[IkeSpis, None] = {}
-        """Clients that are called once the way is open."""
+        """The IKE_SAs to redirect once the path is open."""
 
 
 class PathProbes:
-    """Tries the ways to clients of addresses that are here.
+    """Probes the paths between the service addresses on this host and their clients.
 
     Args:
         is_here: True for an address that the host has.
-        is_nowhere_else: True if all gateways that could have an address are in sight.
+        is_nowhere_else: True if all gateways that could hold an address are reachable.
         entropy: returns that many unpredictable bytes.
     """
 
@@ -82,16 +86,16 @@ class PathProbes:
         """By service address, when a path from it last opened."""
         self._callable: dict[IkeSpis, None] = {}
         self._to_tell: dict[IpAddress, None] = {}
-        """Addresses to which others are waited for than was told."""
+        """Addresses whose set of awaited clients has changed since the driver was last told."""
         self._told_ns = -_TELL_APART_NS
         self._now_ns = 0
 
     def advance(self, now_ns: int) -> None:
-        """What time it is."""
+        """Set the current time."""
         self._now_ns = now_ns
 
     def is_open(self, local: Endpoint, remote: Endpoint) -> bool:
-        """True if the client was heard there a moment ago, or its answer can go to no other gateway."""
+        """True if the client recently sent on this path, or its response cannot reach another gateway."""
         if not self._is_here(local.address):
             return False
         opened_ns, test = self._opened_ns.get((local, remote)), self._tests.get((local, remote))
@@ -107,7 +111,7 @@ class PathProbes:
         return opened_ns is not None and self._now_ns - opened_ns < OPEN_NS + within_ns
 
     def test(self, local: Endpoint, remote: Endpoint, spis: IkeSpis) -> tuple[bytes, ...]:
-        """What to send, if anything, to find out; the client with this IKE_SA waits for it."""
+        """Return the probe to send now, if any, and register the IKE_SA as waiting for the path."""
         way = (local, remote)
         test = self._tests.get(way)
         if test is None:
@@ -130,20 +134,20 @@ class PathProbes:
         test.awaited_ns = self._now_ns
 
     def hear(self, header: Header, data: bytes, *, source: Endpoint, destination: Endpoint) -> None:
-        """An IKE message came to an address of ours."""
+        """Open or refresh a path when an IKE message arrives on it."""
         way = (destination, source)
         test = self._tests.get(way)
         if test is None:
             if way in self._opened_ns:
                 self._opened_ns[way] = self._now_ns
             return
-        # Whoever answers a request has got it. A request of the client's own was sent for no reason of ours.
+        # A response counts only if it answers our probe. Any request from the client counts.
         if header.is_response and not is_sign_of_life(data, spi_i=test.spi):
             return
         self._open(way, test)
 
     def hear_packet(self, *, source: Endpoint, destination: Endpoint) -> None:
-        """Whatever it was: the client sends it to its gateway, and it came here."""
+        """Open a path that is being probed, because a packet from the client arrived on it."""
         way = (destination, source)
         test = self._tests.get(way)
         if test is not None:
@@ -160,9 +164,9 @@ class PathProbes:
         self._callable.update(test.waiting)
 
     def address_came(self, address: IpAddress) -> None:
-        """The host has it since now, or alone: clients that wait for that are tried at once.
+        """Restart probing, because the host has just got the address or become its only holder.
 
-        Some had their tries before, when it was elsewhere: those have to be heard.
+        Listening starts too, for clients that used up their probes while the address was elsewhere.
         """
         for (local, _), test in self._tests.items():
             if local.address == address:
@@ -171,21 +175,21 @@ class PathProbes:
                 self._callable.update(test.waiting)
 
     def address_left(self, address: IpAddress) -> None:
-        """The host has it no more: nothing that was found out holds."""
+        """Forget all paths of an address that the host no longer has."""
         self._tests = {way: test for way, test in self._tests.items() if way[0].address != address}
         self._to_tell[address] = None
         self._last_opened_ns.pop(address, None)
         self._opened_ns = {way: at_ns for way, at_ns in self._opened_ns.items() if way[0].address != address}
 
     def take_callable(self) -> tuple[IkeSpis, ...]:
-        """Clients to go on with, since the last call."""
+        """The IKE_SAs whose redirects should be sent or probed again now, since the last call."""
         if not self._callable:
             return ()
         found, self._callable = tuple(self._callable), {}
         return found
 
     def review(self) -> None:
-        """Called about each second: clients that were given up are listened for no longer."""
+        """Stop listening for clients that were given up. Call once a second."""
         for (local, _), test in self._tests.items():
             if test.awaited_ns is not None and self._now_ns - test.awaited_ns >= _LISTEN_NS:
                 test.first_ns = test.awaited_ns = None
@@ -195,7 +199,7 @@ class PathProbes:
         return self._told_ns + _TELL_APART_NS if self._to_tell else None
 
     def take_awaited(self) -> dict[IpAddress, tuple[IpAddress, ...]]:
-        """By address, from where clients are waited for now, if that has changed."""
+        """The client addresses to listen for, for each service address whose set has changed."""
         if not self._to_tell or self._now_ns < self._told_ns + _TELL_APART_NS:
             return {}
         self._told_ns = self._now_ns

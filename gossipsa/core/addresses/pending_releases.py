@@ -1,4 +1,4 @@
-"""Addresses that have gone to another gateway while we still own clients of theirs."""
+"""Releases the clients that we still own on a service address that has moved to another gateway."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 
 _MS = 1_000_000
 _COPYING_NS = 1_000 * _MS
-"""Whoever has no copies by then gets none."""
+"""How long to wait for the address's new holder to acknowledge copies before releasing the clients."""
 _LOOK_NS = 20 * _MS
 _REMIND_NS = 5_000 * _MS
 _REMINDED_AT_ONCE = 2_048
-"""Of very many, most are only waiting for their turn at the holder."""
+"""Clients per reminder. If there are more, most are just queued for takeover at the new holder."""
 
 
 class _Released:
-    """What one replica may not have heard of."""
+    """The releases that one replica may have missed."""
 
     __slots__ = ("due_ns", "end_ns", "versions")
 
@@ -27,11 +27,13 @@ class _Released:
 
 
 class PendingReleases(AddressComponent):
-    """The clients are let go when the holder has their copies: after a partition it has none of those that
-    connected meanwhile, and nobody else can call them.
+    """Delays the release of an address's clients until the new holder has their copies.
 
-    Their replicas are reminded until somebody has them. Audits would not do that: they are for replicas of
-    clients that we own, and we may have none left.
+    After a partition, the new holder lacks the clients that connected meanwhile, and no other gateway can
+    reach them.
+
+    The release is repeated to the replicas until each client has a new owner. Anti-entropy would not repair a
+    lost release, because it covers only the replicas of clients that we own, and we may have none left.
     """
 
     def __init__(self, shared: AddressDependencies) -> None:
@@ -48,7 +50,7 @@ class PendingReleases(AddressComponent):
         return self._look_ns if self._ends_ns else None
 
     def take_due(self, *, now_ns: int) -> tuple[IpAddress, ...]:
-        """Those whose clients may go now."""
+        """The addresses whose clients can be released now."""
         if not self._ends_ns or now_ns < self._look_ns:
             return ()
         self._look_ns = now_ns + _LOOK_NS
@@ -60,7 +62,7 @@ class PendingReleases(AddressComponent):
         return due
 
     def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
-        """A client of such an address is about to be released."""
+        """Schedule reminders to the replicas of a client that is about to be released."""
         version = RecordVersion.of(owned.record)
         for holder in owned.copies:
             if holder.gateway not in self._released:
@@ -70,7 +72,7 @@ class PendingReleases(AddressComponent):
             released.due_ns, released.end_ns = now_ns + _REMIND_NS, now_ns + self._takeover.hold_ns
 
     def review(self, *, now_ns: int) -> None:
-        """Called about each second."""
+        """Send the due reminders. Call once a second."""
         for name, released in tuple(self._released.items()):
             if now_ns < released.due_ns:
                 continue
@@ -83,7 +85,7 @@ class PendingReleases(AddressComponent):
                 for part in in_parts(versions[:_REMINDED_AT_ONCE]):
                     self._outbox.send(name, ReleaseRecords(versions=part))
                 for version in versions[:_REMINDED_AT_ONCE]:
-                    # The others are next.
+                    # Move to the end, so that the next reminder covers other clients.
                     released.versions[version.client] = released.versions.pop(version.client)
 
     def _is_copied(self, address: IpAddress) -> bool:

@@ -1,4 +1,4 @@
-"""Where the clients of a service address are served: what takeovers ask."""
+"""Tells the failover code which gateway serves the clients of a service address."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.identifiers import GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
-"""So long a claim counts of a gateway that has yet to be seen alive."""
+"""How long a claim counts if its sender has not been seen alive yet."""
 
 
 class AddressPlaces(AddressComponent):
-    """Looks at what is known, and changes nothing.
+    """A read-only view of the address table that implements `advertised_addresses.Places`.
 
     Args:
         can_take: True if we could take an address now.
         entropy: returns that many unpredictable bytes.
 
     Attributes:
-        paths: from addresses that are here to clients.
+        paths: probes the paths from the addresses on this host to their clients.
     """
 
     def __init__(
@@ -44,18 +44,21 @@ class AddressPlaces(AddressComponent):
         )
 
     def advance(self, now_ns: int) -> None:
-        """What time it is."""
+        """Set the current time."""
         self._now_ns = now_ns
         self.paths.advance(now_ns)
 
     def is_here(self, address: IpAddress) -> bool:
-        """True if the host has it: what is sent from it may be answered here."""
+        """True if the address is on this host."""
         known = self._known.get(address)
         return known is not None and known.state is AddressState.HELD
 
     def _is_here_alone(self, address: IpAddress) -> bool:
-        """False while another gateway has it too: an answer to us might go there, and cost the client its
-        IKE_SA. One of the two gives it up in a moment."""
+        """True if the address is on this host and no other gateway claims it.
+
+        With two holders, a response to us might reach the other, which would delete the client's IKE_SA. One
+        of the two is about to give the address up.
+        """
         if not self.is_here(address):
             return False
         known = self._known[address]
@@ -66,14 +69,17 @@ class AddressPlaces(AddressComponent):
         )
 
     def _are_all_in_sight(self, address: IpAddress) -> bool:
-        """True if whoever has it too would have said so. Who began anew cannot tell who is missing."""
+        """True if all possible holders are reachable, so that a second holder would have advertised itself.
+
+        An instance that inherited the address from its predecessor cannot know which gateways are missing.
+        """
         known = self._known[address]
         if known.reason is HoldReason.FOUND and known.was_left_here:
             return False
         return all(map(self._peers.is_alive, self._takers.able(address)))
 
     def is_served_here(self, address: IpAddress) -> bool:
-        """True if its clients are ours to take: it is here, or will be in a moment."""
+        """True if we hold the address or are about to, and should therefore take its clients over."""
         known = self._known.get(address)
         if known is None:
             return False
@@ -81,7 +87,7 @@ class AddressPlaces(AddressComponent):
         return known.state in OURS or (known.state in (AddressState.WATCHED, AddressState.ASKED) and is_next)
 
     def is_served_elsewhere(self, address: IpAddress) -> bool:
-        """True if another gateway that lives has it, or would take it."""
+        """True if another live gateway holds the address, or would take it."""
         known = self._known.get(address)
         if known is None or self.is_served_here(address):
             return False
@@ -93,11 +99,11 @@ class AddressPlaces(AddressComponent):
         return address in self._known and self._settings.can_hold(address)
 
     def is_service_address(self, address: IpAddress) -> bool:
-        """True if it moves with its clients."""
+        """True for a service address of any gateway."""
         return address in self._known
 
     def moves_with_clients(self, address: IpAddress) -> bool:
-        """True if it is here, and others can take it: its clients need not be moved one by one."""
+        """True if we hold the address and it has a standby, so its clients need no individual switchover."""
         return self.is_here(address) and bool(self._takers.order(address))
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:

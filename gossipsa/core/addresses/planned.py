@@ -1,5 +1,4 @@
-"""Where an address that is here goes by plan: to a taker when this gateway is emptied, or has lost its
-clients; or back home."""
+"""Chooses the target when a service address moves for a drain, for failback, or to follow lost clients."""
 
 from __future__ import annotations
 
@@ -8,15 +7,16 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.identifiers import GatewayName
 
 _RETURNS_COUNTED_MAX = 6
-"""Each return doubles the time for which the home has to have been well, so often at most."""
+"""Each failback doubles the time for which the home gateway must be healthy, up to this many times."""
 _LOST_NS = 5_000_000_000
-"""Later the replicas are about to call lost clients by redirects."""
+"""How long an address may follow lost clients. After that, their replicas start to redirect them."""
 _ARRIVING_NS = 120_000_000_000
-"""So long after it came an address waits for clients that it would leave behind, at most."""
+"""How long after its arrival an address waits for pending takeovers before it may move without them."""
 
 
 class PlannedPasses(AddressComponent):
-    """Its clients go along, so whoever gets it has copies of all of them."""
+    """Selects targets for planned moves. The clients move with the address, so a target needs their
+    copies."""
 
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
@@ -29,18 +29,18 @@ class PlannedPasses(AddressComponent):
         self._alive_since_ns.pop(name, None)
 
     def heir(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
-        """The first one that could take it now."""
+        """For a drain: the first standby that could serve all clients of the address now."""
         takers = self._takers.order(known.address)
         return next((name for name in takers if self._could_serve_all(known, name, now_ns)), None)
 
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
-        """Who could go on with clients that were lost here, if nobody else is served at the address."""
+        """The first standby with copies of clients that were just lost here, if no others use the address."""
         if not known.keepers or now_ns - known.lost_ns >= _LOST_NS or self._clients.has_any(known.address):
             return None
         return next((name for name in self._takers.order(known.address) if name in known.keepers), None)
 
     def home(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
-        """Where it belongs, if that has been well for long enough."""
+        """For failback: the address's home gateway, if it has been healthy for long enough."""
         home = self._takers.homes().get(known.address)
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
@@ -51,7 +51,7 @@ class PlannedPasses(AddressComponent):
         return home if is_able else None
 
     def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
-        """Only who has the address can call its clients, and only those of which it has a copy."""
+        """True if the gateway has copies of all the address's clients, which only the holder can reach."""
         if not self._clients.has_copies(known.address, name):
             return False
         is_overdue = now_ns - known.since_ns >= _ARRIVING_NS

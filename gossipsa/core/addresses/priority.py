@@ -1,4 +1,4 @@
-"""Whose turn it is to take an address whose holder died: its takers go by the order that the holder named."""
+"""Decides when it is this gateway's turn to take a dead holder's address, like priority and skew in VRRP."""
 
 from __future__ import annotations
 
@@ -11,32 +11,33 @@ _MARGIN_NS = 250_000_000
 
 
 class AddressPriority(AddressComponent):
-    """Ours, among those of the others."""
+    """Our position in the list of standbys that the holder advertised."""
 
     def takers_of(self, known: ServiceAddress) -> tuple[GatewayName, ...]:
-        """As the holder named them, or the last one did."""
+        """The standbys in priority order, as advertised by the current or the last holder."""
         holder = known.holder
         return known.claims[holder].takers if holder is not None else known.heirs
 
     def has_one(self, known: ServiceAddress) -> bool:
-        """True if we are one of them; or come after them, since the holder had yet to hear of us."""
+        """True if we have a turn: we are a listed standby, or come last as one that the holder did not
+        know."""
         takers = self.takers_of(known)
         is_named = self._me.gateway in takers
         return self._settings.can_hold(known.address) and (is_named or len(takers) < TAKERS_MAX)
 
     def is_first(self, known: ServiceAddress) -> bool:
-        """True if nobody before us lives, as far as we hear."""
+        """True if no standby with higher priority is live."""
         return not any(map(self._peers.is_live, self._before_us(known)))
 
     def is_before(self, known: ServiceAddress, name: GatewayName) -> bool:
-        """True if our turn comes before that of another gateway."""
+        """True if we have a higher priority than the named gateway."""
         return self._me.gateway in self.takers_of(known) and name not in self._before_us(known)
 
     def wait_ns(self, known: ServiceAddress) -> int:
-        """How long to leave it to those before us.
+        """How long to wait for the standbys with higher priority.
 
-        Those that we do not hear have one turn together: the mesh may be cut between us, and their IKE daemon
-        answers at the address once they have it.
+        Unreachable standbys share one turn. They may only be cut off from us, and if one takes the address,
+        its IKE daemon answers our probes there.
         """
         waits_ns = {True: [0], False: [0]}
         for name in self._before_us(known):

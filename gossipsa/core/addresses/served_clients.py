@@ -1,4 +1,4 @@
-"""The clients of service addresses that are here, and who has copies of them."""
+"""Looks up the clients of this gateway's service addresses, and which gateways have their copies."""
 
 from __future__ import annotations
 
@@ -13,39 +13,39 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
 _COUNT_NS = 2_000_000_000
-"""Whoever watches the status asks more often than that."""
+"""How long client counts are cached. A status watcher polls more often than this."""
 _COUNTED_AT_ONCE = 256
-"""So few are counted anew each time: a rehearsal should go by what is, not by what was."""
+"""Up to this many clients, counts are not cached, so that a rehearsal sees the current state."""
 
 
 class Copies(Protocol):
-    """Where the records of our clients are."""
+    """What this package needs from the replicator."""
 
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
-        """Those that speak to an address."""
+        """The records of our clients that are connected to an address."""
 
     def place_together(self, takers: Mapping[IpAddress, tuple[GatewayInstance, ...]]) -> None:
-        """The first copies of the clients of each address belong to its takers, in their order."""
+        """Place the first copies of each address's clients on its standbys, in priority order."""
 
     def is_released(self, client: ClientId) -> bool:
-        """True for one that was left to its replicas, as long as nobody is known to have it."""
+        """True for a client that we released to its replicas and that has no known new owner."""
 
 
 Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[GatewayInstance, ...], int]]]
-"""Clients that are yet to be taken over here: to which address they speak, their replicas, and how many."""
+"""Returns the pending takeovers in groups: the clients' gateway address, their replicas, and their number."""
 
 
 class AddressClientCount(msgspec.Struct):
-    """Of one address."""
+    """The client counts of one service address."""
 
     clients: int
-    """That are served there, or awaited."""
+    """Clients that are served at the address or waiting to be taken over."""
     kept: Counter[str]
-    """Of how many of them each gateway has a copy."""
+    """For each gateway, how many of these clients it has a copy of."""
 
 
 class AddressClients:
-    """Asks the records of our clients."""
+    """Answers questions about the clients of an address from our records."""
 
     def __init__(self, copies: Copies, *, awaited: Awaited, peers: Members) -> None:
         self._copies = copies
@@ -55,7 +55,7 @@ class AddressClients:
         self._counted: dict[IpAddress, AddressClientCount] = {}
 
     def has_any(self, address: IpAddress) -> bool:
-        """True if clients are served there."""
+        """True if we serve any client at the address."""
         return next(self._copies.owned_at(address), None) is not None
 
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
@@ -66,16 +66,19 @@ class AddressClients:
         return all(owned.could_be_taken_by(holder) for owned in self._copies.owned_at(address))
 
     def has_copies_of_awaited(self, address: IpAddress, name: GatewayName) -> bool:
-        """The same of those that are yet to be taken over: only an owner can make further copies."""
+        """True if a gateway has copies of all clients of the address that are waiting to be taken over.
+
+        No further copies of those can be made until they have an owner.
+        """
         holder = self._peers.holder(name)
         return all(holder in replicas for at, replicas, _ in self._awaited() if at == address)
 
     def is_released(self, client: ClientId) -> bool:
-        """True for one that we have let go, and that nobody is known to have."""
+        """True for a client that we released and that has no known new owner."""
         return self._copies.is_released(client)
 
     def count(self, addresses: Collection[IpAddress], now_ns: int) -> Mapping[IpAddress, AddressClientCount]:
-        """Of each of these addresses."""
+        """Count the clients of each address. Large counts may come from a cache."""
         is_recent = now_ns < self._counted_ns + _COUNT_NS and self._counted.keys() == set(addresses)
         if not is_recent or sum(each.clients for each in self._counted.values()) <= _COUNTED_AT_ONCE:
             self._counted_ns = now_ns

@@ -1,13 +1,13 @@
-"""Service addresses: clients connect to them, and they go on answering at another gateway when theirs dies.
+"""Runs the state machine of each service address (states.py), and connects it to the rest of the core.
 
-An address moves everybody who speaks to it at once, so it takes more than a client: the mesh says that its
-holder is dead; the IKE daemon is silent at the address and at the holder's own one; it is our turn among
-those who can take it; and another one of them, which asked too, hears nobody either. Any answer is a veto.
-Asked after it is taken, the taker's own IKE daemon would answer for the dead.
+Moving an address moves all its clients at once, so the conditions are stricter than for a single client. The
+mesh must have declared the holder dead. No IKE daemon may answer at the service address or at the holder's
+own address. It must be our turn among the standbys. And the other standbys that we ask must get no answer to
+their probes either. Any answer is a veto. The probes must come first, because once we have the address, our
+own IKE daemon would answer them.
 
-Who holds it is said by epochs, as of clients: of two holders, after a partition, the one with the lower epoch
-gives it up, and its clients with it; but not one that serves clients to one that nobody came to. States and
-events are in states.py.
+As with clients, epochs decide between two holders after a partition. The one with the lower epoch gives up
+the address and its clients, unless it serves clients and the other serves none.
 """
 
 from __future__ import annotations
@@ -61,20 +61,20 @@ from gossipsa.status import AddressStatus
 _MS = 1_000_000
 _S = 1_000 * _MS
 HEARING_NS = 1_500 * _MS
-"""After a start, those that hold addresses have told us in that time after they came into sight."""
+"""After our start, a holder has advertised its addresses within this time of becoming reachable."""
 _HEARING_MAX_NS = 10 * _S
 _REVIEW_NS = 1 * _S
 _TAKING_NS = 15 * _S
-"""Another taker has so long before we look again."""
+"""How long another standby has to take an address before we watch it again."""
 _PASSING_NS = 5 * _S
 _FAILED_NS = 30 * _S
-"""After a refusal of our own host."""
+"""Delay before retrying after our own host failed to add an address."""
 _LEAVE_AGAIN_NS = 1 * _S
 _TELL_AGAIN_NS = 5 * _S
 
 
 class ServiceAddresses(AddressComponent):
-    """All service addresses, and what is being done about them here.
+    """The entry point of this package: handles all inputs, messages and timers for service addresses.
 
     Args:
         entropy: returns that many unpredictable bytes.
@@ -108,7 +108,7 @@ class ServiceAddresses(AddressComponent):
         self.paths = self.places.paths
         self._news = Advertisements(shared, copies=copies, paths=self.paths)
         self._timers: Timers[IpAddress] = Timers()
-        """Of those that are asked, taken, left or yielded."""
+        """Timeouts and retries in the states ASKED, HELD, LEAVING and YIELDED."""
         self._succession = Election(
             shared,
             news=self._news,
@@ -121,42 +121,45 @@ class ServiceAddresses(AddressComponent):
         self._came: list[IpAddress] = []
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_looked = False
-        """True once the driver said what the host has."""
+        """True once the driver has reported which addresses the host has."""
         self._has_ike_daemon = False
         self._settled_ns = 0
-        """Until then it may have clients of which we do not know."""
+        """Until then, the IKE daemon may have clients that we do not know of."""
         self._is_draining = False
         self._first_ns: int | None = None
         self._came_ns = 0
-        """When a gateway came into sight last."""
+        """When a gateway last became reachable."""
         self._review_ns = 0
         self._now_ns = 0
 
-    # What the composition asks
+    # Queries from the rest of the core
 
     def __iter__(self) -> Iterator[ServiceAddress]:
         return iter(self._known)
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
-        """All that are known, in their order."""
+        """The status of every known address, sorted by address."""
         return self._inspection.statuses(now_ns=now_ns)
 
     def take_left(self) -> tuple[IpAddress, ...]:
-        """Addresses that we have given up since the last call: their clients speak to another gateway."""
+        """Addresses that have moved to another gateway, and whose clients are to be released now."""
         return self._pending_releases.take_due(now_ns=self._now_ns)
 
     def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
-        """One of those clients is about to be released: its replicas are reminded until somebody has it."""
+        """Schedule reminders to the replicas of a client that is about to be released with its address."""
         self._pending_releases.let_go(owned, now_ns=now_ns)
 
     def take_came(self) -> tuple[IpAddress, ...]:
-        """Addresses that we have got since the last call: their clients are ours to take, at once."""
+        """Addresses acquired since the last call, whose clients are to be taken over immediately."""
         came, self._came = tuple(self._came), []
         return came
 
     def take_regained(self) -> dict[IpAddress, GatewayInstance]:
-        """Addresses that another gateway had, and that are ours since the last call. Clients that we own
-        there may have obeyed it, or one before it that died, and drop what we send."""
+        """Addresses won from another gateway since the last call, each with that gateway.
+
+        Our clients at such an address may have accepted higher sequence numbers from it or from an earlier
+        holder, and would then drop our packets.
+        """
         regained, self._regained = self._regained, {}
         return regained
 
@@ -172,18 +175,20 @@ class ServiceAddresses(AddressComponent):
             self._succession.next_deadline_ns(now_ns=self._now_ns),
         )
 
-    # What happens
+    # Inputs
 
     def advance(self, now_ns: int) -> None:
-        """Begins a run of the core."""
+        """Set the current time at the start of a run of the core."""
         self._now_ns = now_ns
         self.places.advance(now_ns)
 
     def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
-        """Without one we take no address. Those that are here stay: the kernel forwards.
+        """Note whether the IKE daemon runs. Without it, we take no further address.
+
+        Addresses that are already here stay, because the kernel keeps forwarding.
 
         Args:
-            has_clients: perhaps some of which there is no record yet.
+            has_clients: the IKE daemon may have clients for which there is no record yet.
         """
         self._has_ike_daemon = there
         self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
@@ -191,25 +196,25 @@ class ServiceAddresses(AddressComponent):
     def clients_released(
         self, address: IpAddress, replicas: tuple[GatewayInstance, ...], *, now_ns: int
     ) -> None:
-        """Nothing here serves them, and replicas are to take them: that takes their address."""
+        """Note that clients were released to their replicas, which need the address to take them over."""
         known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
         if known is not None and now_ns >= self._settled_ns:
             known.lost_ns, known.keepers = now_ns, tuple(holder.gateway for holder in replicas)
             self._review_ns = now_ns
 
     def drain(self, *, draining: bool) -> None:
-        """Takes no address while that lasts. Those that are here go to their first takers (`_review`)."""
+        """Start or stop draining. A draining gateway takes no address, and passes its own to standbys."""
         self._is_draining = draining
 
     def handle(self, event: AddressInput, *, now_ns: int) -> None:
-        """What the driver did."""
+        """Handle a report from the driver, or an operator's request."""
         match event:
             case AddressesThere(addresses=addresses, counters=counters):
                 self._has_looked = True
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
                 for address in event.pinned:
-                    # A pin ends with its gateway: the address has to have stayed here all the time.
+                    # A pin survives a restart only if the address stayed on this host throughout.
                     known = self._known.get(address)
                     if known is not None:
                         known.is_pinned = known.was_left_here
@@ -227,7 +232,7 @@ class ServiceAddresses(AddressComponent):
                 self.paths.hear_packet(source=source, destination=destination)
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
-        """An IKE daemon gave a sign of life, at one of the addresses where we asked."""
+        """Handle an IKE daemon's answer to a liveness probe."""
         self._succession.ike_answered(name, address, now_ns=now_ns)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
@@ -238,11 +243,11 @@ class ServiceAddresses(AddressComponent):
         self._holder_well(name, now_ns)
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
-        """Its new boot knows of no address, whether the old one was taken for dead or not."""
+        """Advertise our addresses to the new instance, even if its predecessor was never declared dead."""
         self.gateway_alive(name, now_ns=now_ns)
 
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
-        """Asks ahead of the verdict, if there is an address that we might take."""
+        """Start probing a suspected gateway's addresses that we might take, before it is declared dead."""
         for known in self._known.held_by(name):
             if self._priority.has_one(known):
                 self._succession.doubt(known, name, now_ns)
@@ -257,12 +262,12 @@ class ServiceAddresses(AddressComponent):
                     known.turn_ns = now_ns + self._priority.wait_ns(known)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
-        """It said goodbye: its addresses stay where they are, as its clients do."""
+        """Handle a graceful departure. The gateway keeps its addresses, as it keeps its clients."""
         self._gateway_lost(name, now_ns)
         self._holder_well(name, now_ns)
 
     def hear(self, sender: GatewayInstance, message: AddressMessage, *, now_ns: int) -> None:
-        """What another gateway says."""
+        """Handle an address message from another gateway."""
         match message:
             case TellAddresses():
                 self._hear_claims(sender, message, now_ns)
@@ -276,7 +281,7 @@ class ServiceAddresses(AddressComponent):
                 self._hear_pass(sender, address, epoch, now_ns)
 
     def tick(self, *, now_ns: int) -> None:
-        """Whatever is due."""
+        """Run the due timers, the elections and the periodic review."""
         if not self._settings.has_any or self._first_ns is None:
             return
         for address in self._timers.pop_due(now_ns):
@@ -287,25 +292,25 @@ class ServiceAddresses(AddressComponent):
             self._review(now_ns)
 
     def start(self, *, now_ns: int) -> None:
-        """From here on others may tell us."""
+        """Start the timers, and the wait for other gateways' advertisements."""
         self._first_ns = self._came_ns = now_ns
         self._review_ns = now_ns
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: tells whom it concerns."""
+        """At the end of a run of the core, update the packet listeners and send advertisements."""
         for address, sources in self.paths.take_awaited().items():
             self._outbox.do(ListenForClients(address=address, sources=sources))
         self._news.send(now_ns=now_ns)
 
     def _found(self, known: ServiceAddress, counter: int, now_ns: int) -> None:
-        """It keeps its rank: whoever lost it to an earlier boot must not win it back by our start."""
+        """Hold an address found on the host, with its old epoch counter so that a former loser cannot win."""
         known.reason = HoldReason.FOUND
         known.epoch = Epoch(max(counter, 1), self._me.boot)
         known.was_left_here = counter > 0
         self._fire(known, AddressEvent.FOUND, now_ns)
 
     def _carry_out(self, request: AddressRequested, now_ns: int) -> None:
-        """What an operator wants of an address that is here."""
+        """Move, pin or unpin an address that we hold, on an operator's request."""
         known = self._known.get(request.address)
         if known is None or known.state is not AddressState.HELD:
             return
@@ -322,7 +327,7 @@ class ServiceAddresses(AddressComponent):
         self._outbox.do(RememberPins(addresses=tuple(each.address for each in self._known if each.is_pinned)))
 
     def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int) -> None:
-        """Gives an address that is here to another gateway, with its clients."""
+        """Pass an address that we hold, and its clients, to another gateway."""
         known = self._known.get(address)
         if known is not None and known.state is AddressState.HELD:
             known.passed_to = to
@@ -331,15 +336,15 @@ class ServiceAddresses(AddressComponent):
     def _can_take(self, known: ServiceAddress) -> bool:
         return self._has_ike_daemon and not self._is_draining and self._settings.can_hold(known.address)
 
-    # The table at work
+    # The state machine
 
     def _fire(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
-        """Something happened to an address. What the table does not know in its state changes nothing."""
+        """Apply an event to an address, and run the new state's entry action. Ignore unlisted events."""
         if event is AddressEvent.DUE and known.doubted is None:
-            # It was passed to us, and refused by our host: whoever passed it on sees to it, and then all do.
+            # Our host refused an address that was passed to us. The sender retries first, then any standby.
             event = AddressEvent.WELL
         elif event is AddressEvent.DUE and known.holder is None and known.doubted != self._me.gateway:
-            # Nobody held it, and whoever wanted it has not got it: there is no death to wait for.
+            # The address had no holder, and the gateway that wanted it failed. No death is awaited.
             event = AddressEvent.WELL
             known.left_ns = now_ns - _PASSING_NS
         before = known.state
@@ -377,7 +382,7 @@ class ServiceAddresses(AddressComponent):
     def _deadline(self, known: ServiceAddress, now_ns: int) -> None:
         match known.state:
             case AddressState.ASKED:
-                # Takers that do not answer are not awaited: they may have died too.
+                # Stop waiting for witnesses that do not answer: they may have died too.
                 self._fire(known, AddressEvent.GRANTED, now_ns)
             case AddressState.HELD:
                 self._tell_neighbours_again(known)
@@ -390,7 +395,7 @@ class ServiceAddresses(AddressComponent):
         known.since_ns = now_ns
         known.left_ns = None
         if known.reason in (HoldReason.TAKEN, HoldReason.PASSED):
-            # Its clients come with it.
+            # The clients arrive with the address, so it need not follow any that were lost.
             known.keepers = ()
         former = known.doubted if known.doubted != self._me.gateway else None
         self._outbox.report("address-held", gateway=former, detail=f"{known.address}: {_WHY[known.reason]}")
@@ -406,21 +411,21 @@ class ServiceAddresses(AddressComponent):
     def _yield(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         wait_ns = _TAKING_NS
         if event is AddressEvent.FAILED:
-            # One that nobody holds has no next taker.
+            # Retry sooner if the address has no holder, because then no other standby is next in turn.
             # mark: unheld-address-retried
             wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
         elif event is AddressEvent.LEFT:
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
             if known.passed_to is None:
-                # Who holds it has said so, and may never have heard that we had it.
+                # The new holder has advertised the address, and may not know that we had it too.
                 if known.holder is not None:
                     self._outbox.send(known.holder, GiveUpAddress(address=known.address, epoch=known.epoch))
                 self._fire(known, AddressEvent.CLAIMED, now_ns)
                 return
             wait_ns = _PASSING_NS
             self._outbox.send(known.passed_to, PassAddress(address=known.address, epoch=known.epoch))
-            # If it does not take it, it comes back here.
+            # If the target does not take the address, we take it back.
             known.doubted, known.is_dead = self._me.gateway, True
             known.liveness = self._succession.liveness_of(known, self._me.gateway)
             known.turn_ns = now_ns
@@ -431,7 +436,7 @@ class ServiceAddresses(AddressComponent):
         if known.state is AddressState.LEAVING:
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
         elif known.state is AddressState.HELD:
-            # It may lead to a gateway that has it no more.
+            # The announcement failed, so the address may still be routed to its former holder.
             self._timers.set(known.address, now_ns + _TELL_AGAIN_NS)
         elif known.state is AddressState.TAKING:
             for name in self._succession.other_takers(known):
@@ -439,7 +444,7 @@ class ServiceAddresses(AddressComponent):
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._fire(known, AddressEvent.FAILED, now_ns)
 
-    # Who holds what
+    # Claims of other gateways
 
     def _hear_claims(self, sender: GatewayInstance, message: TellAddresses, now_ns: int) -> None:
         name = sender.gateway
@@ -471,7 +476,7 @@ class ServiceAddresses(AddressComponent):
             self._fire(known, AddressEvent.DUE, now_ns)
 
     def _tell_neighbours_again(self, known: ServiceAddress) -> None:
-        """They may have heard it last from another gateway, which has it no more."""
+        """Announce the address again. The network may last have learned it from a former holder."""
         self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
 
     def _hear_claim(self, sender: GatewayInstance, claim: AddressClaim, now_ns: int) -> None:
@@ -481,10 +486,10 @@ class ServiceAddresses(AddressComponent):
         known.heard_ns[name] = now_ns
         known.left_ns = None
         if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
-            # Clients that we found here before we heard of that speak to it.
+            # Clients that we adopted before this advertisement arrived now send to the other gateway.
             self._pending_releases.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
-            # An earlier boot of its own had a higher one: others go by that.
+            # The sender's previous instance had a higher epoch, which other gateways still use.
             self._outbox.send(
                 name,
                 AnswerForAddress(
@@ -498,7 +503,7 @@ class ServiceAddresses(AddressComponent):
             self._outbox.report("address-contested", gateway=name, detail=str(claim.address))
             self._news.tell(name)
         elif known.state is AddressState.HELD and self._clients.has_any(known.address) and not claim.used:
-            # It was taken from us, and our clients have stayed.
+            # The address was taken from us, but our clients have stayed here.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
             # mark: address-regained
             self._regained[known.address] = sender
@@ -509,7 +514,7 @@ class ServiceAddresses(AddressComponent):
             self._fire(known, AddressEvent.CLAIMED, now_ns)
 
     def _is_held_besides(self, known: ServiceAddress, name: GatewayName) -> bool:
-        """True if another gateway than this one has taken it meanwhile."""
+        """True if we, or any gateway other than `name`, have taken the address meanwhile."""
         return known.state in OURS or any(other != name for other in known.claims)
 
     def _hear_pass(self, sender: GatewayInstance, address: IpAddress, epoch: Epoch, now_ns: int) -> None:
@@ -524,7 +529,7 @@ class ServiceAddresses(AddressComponent):
         self._fire(known, AddressEvent.GIVEN, now_ns)
 
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
-        """It neither takes addresses nor answers any more."""
+        """Stop waiting for a lost gateway to answer or to take an address."""
         self._planned.gateway_lost(name)
         self._review_ns = now_ns
         for known in self._known:
@@ -537,7 +542,7 @@ class ServiceAddresses(AddressComponent):
         for known in [each for each in self._known if each.doubted == name]:
             self._fire(known, AddressEvent.WELL, now_ns)
 
-    # From time to time
+    # Periodic review
 
     def _review(self, now_ns: int) -> None:
         self.paths.review()
@@ -557,28 +562,27 @@ class ServiceAddresses(AddressComponent):
                     self._want(known, now_ns)
 
     def _want(self, known: ServiceAddress, now_ns: int) -> None:
-        """Nobody holds it, as far as we know."""
+        """Start an election for an address that has no known holder."""
         self._succession.doubt(known, self._me.gateway, now_ns)
         known.is_dead = True
         known.turn_ns = now_ns
 
     def _is_left_to_us(self, known: ServiceAddress, now_ns: int) -> bool:
-        """True for one that its holder lost, as by a start that was over before anybody missed it.
+        """True if it is our turn to take an address that its holder lost, as in a reboot too quick to detect.
 
-        One that is passed on by plan is held again by then.
+        The wait is long enough for a planned move to finish first.
         """
         if known.left_ns is None or not self._priority.has_one(known):
             return False
         return now_ns >= known.left_ns + _PASSING_NS + self._priority.wait_ns(known)
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
-        """An address follows clients that were lost here, leaves a gateway that is being emptied, and goes
-        home if it is to."""
+        """Pass an address on if it should follow lost clients, leave for a drain, or fail back."""
         if known.is_pinned:
             return
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:
-            # The kernel forwards, and an address moves everybody: without an IKE daemon it stays.
+            # Without an IKE daemon the address stays: the kernel forwards, and a move affects all clients.
             to = self._planned.heir(known, now_ns) if self._has_ike_daemon else None
         elif to is None:
             to = self._planned.home(known, now_ns)
@@ -587,7 +591,7 @@ class ServiceAddresses(AddressComponent):
             self.pass_on(known.address, to, now_ns=now_ns)
 
     def _has_heard_all(self, now_ns: int) -> bool:
-        """True once those who hold addresses have had time to say so."""
+        """True once all holders have had time to advertise their addresses."""
         assert self._first_ns is not None
         return now_ns >= min(self._came_ns + HEARING_NS, self._first_ns + _HEARING_MAX_NS)
 

@@ -1,8 +1,8 @@
-"""Who can take a service address over, and in which order.
+"""Determines the standbys of a service address, and their priority.
 
-The holder says it, and all others go by that. The nearest go first; among those that are equally near each
-address draws its own order, so that those of a dead gateway go to different ones. Where an address belongs,
-it goes before anything else.
+The holder computes the order and advertises it, and all other gateways follow it. The address's home gateway
+comes first, then the nearest. Among equally near gateways, each address has its own pseudo-random order, so
+that a dead gateway's addresses go to different standbys.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 
 
 class Standbys:
-    """What other gateways say that they can hold."""
+    """Tracks which addresses the other gateways can hold, from their advertisements."""
 
     def __init__(self, *, peers: Members, settings: ReplicationSettings) -> None:
         self._peers = peers
@@ -27,18 +27,18 @@ class Standbys:
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
         self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
         self._told: dict[IpAddress, tuple[GatewayName, ...]] = {}
-        """The orders as others know them."""
+        """The standby list of each address as last advertised."""
 
     def hear(self, name: GatewayName, message: TellAddresses) -> None:
         self._homes[name] = frozenset(message.homes)
         self._takes[name] = tuple(found for each in message.takes if (found := _network(each)) is not None)
 
     def homes(self) -> dict[IpAddress, GatewayName]:
-        """All addresses that belong somewhere."""
+        """The home gateway of each address that other gateways advertise as their own."""
         return {address: name for name, homes in self._homes.items() for address in homes}
 
     def able(self, address: IpAddress) -> list[GatewayName]:
-        """All that said that they can hold it, dead or alive."""
+        """All gateways that can hold the address, whether dead or alive."""
         return [
             name
             for name, takes in self._takes.items()
@@ -46,7 +46,7 @@ class Standbys:
         ]
 
     def order(self, address: IpAddress) -> tuple[GatewayName, ...]:
-        """Those that take clients now, the first taker first."""
+        """The address's standbys that currently accept clients, the highest priority first."""
         able = [name for name in self.able(address) if self._peers.takes_clients(name)]
         able.sort(
             key=lambda name: (
@@ -58,12 +58,12 @@ class Standbys:
         return tuple(able[:TAKERS_MAX])
 
     def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:
-        """The order, for others."""
+        """Return the standby list for an advertisement, and remember it for `has_changed`."""
         self._told[address] = self.order(address)
         return self._told[address]
 
     def has_changed(self, addresses: Iterable[IpAddress]) -> bool:
-        """True if the order of one of them is not what others were told."""
+        """True if the standby list of any of these addresses differs from the one last advertised."""
         return any(self._told.get(address) != self.order(address) for address in addresses)
 
 

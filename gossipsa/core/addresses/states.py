@@ -1,14 +1,14 @@
-"""What a gateway does about one service address, as a table.
+"""The state machine of one service address on one gateway.
 
-    elsewhere   another gateway holds it, or nobody, and nothing is to be done
-    watched     its holder is suspected or dead: IKE daemons are asked there for a sign of life
-    asked       nobody has answered so far, and it is our turn: the other takers are asked too
-    taking      the host gets the address
-    held        clients reach us there
-    leaving     the host gives the address up
-    yielded     another gateway is at it, or we could not take it
+    elsewhere   another gateway holds the address, or none does, and there is nothing to do
+    watched     the holder is suspected or dead, and we send liveness probes
+    asked       no probe was answered so far and it is our turn, so we ask the other standbys
+    taking      the host is adding the address
+    held        clients reach us at the address
+    leaving     the host is removing the address
+    yielded     another gateway is taking the address, or we failed to take it
 
-A pair that the table lacks changes nothing.
+An event that is not listed for a state is ignored.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from enum import Enum
 
 
 class AddressState(Enum):
-    """Where an address stands with this gateway."""
+    """The state of a service address on this gateway. The module docstring describes each."""
 
     ELSEWHERE = "elsewhere"
     WATCHED = "watched"
@@ -30,33 +30,33 @@ class AddressState(Enum):
 
 
 class AddressEvent(Enum):
-    """What can happen to it."""
+    """The events that change an address's state."""
 
     DOUBTED = "doubted"
-    """Its holder is suspected or dead; or it belongs here, and nobody holds it."""
+    """The holder is suspected or dead, or we want an address that has no holder."""
     WELL = "well"
-    """Its holder is alive after all."""
+    """The holder is alive after all."""
     SILENT = "silent"
-    """Nobody has answered so far, neither there nor at its holder's own address, and it is our turn."""
+    """No probe of the service address or the holder's own address was answered so far, and it is our turn."""
     GRANTED = "granted"
-    """Nobody has answered in time, neither us nor the other takers."""
+    """Neither our probes nor those of the other standbys were answered in time."""
     VETOED = "vetoed"
-    """Somebody answers us, or another taker."""
+    """One of our probes, or one of another standby's, was answered."""
     OUTBID = "outbid"
-    """Another taker is at it."""
+    """Another standby is taking the address."""
     CLAIMED = "claimed"
-    """Another gateway holds it, under a higher epoch than any of ours."""
+    """Another gateway holds the address under a higher epoch than ours."""
     TAKEN = "taken"
     FAILED = "failed"
     FOUND = "found"
-    """The host had it when we started."""
+    """The address was on the host when we started."""
     GIVEN = "given"
-    """Its holder passes it on to us."""
+    """The holder passes the address to us."""
     PASSED = "passed"
-    """We pass it on."""
+    """We pass the address to another gateway."""
     LEFT = "left"
     DUE = "due"
-    """Whoever was at it has had time enough."""
+    """The wait in the state YIELDED has ended."""
 
 
 TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
@@ -84,7 +84,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
     AddressState.TAKING: {
         AddressEvent.TAKEN: AddressState.HELD,
         AddressEvent.FAILED: AddressState.YIELDED,
-        # What was begun may be done already.
+        # The host may already have added the address, so it must be removed.
         AddressEvent.WELL: AddressState.LEAVING,
         AddressEvent.CLAIMED: AddressState.LEAVING,
     },
@@ -104,4 +104,4 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
 }
 
 OURS = frozenset({AddressState.TAKING, AddressState.HELD})
-"""Clients of the address are to be served here."""
+"""The states in which this gateway is responsible for the address's clients."""

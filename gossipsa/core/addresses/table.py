@@ -9,11 +9,11 @@ from gossipsa.core.addresses.states import AddressState
 from gossipsa.identifiers import GatewayName, IpAddress
 
 _KNOWN_MAX = 16_384
-"""More than a mesh has: those beyond are ignored."""
+"""More addresses than any mesh has. Further ones are not stored."""
 
 
 class AddressTable:
-    """By address."""
+    """Maps each known service address to its state."""
 
     def __init__(self) -> None:
         self._known: dict[IpAddress, ServiceAddress] = {}
@@ -31,7 +31,7 @@ class AddressTable:
         return self._known.get(address)
 
     def meet(self, address: IpAddress) -> ServiceAddress:
-        """One that somebody speaks of, known or not."""
+        """Return the state of an address, and create it if the address is new."""
         known = self._known.get(address)
         if known is None:
             known = ServiceAddress(address)
@@ -40,9 +40,9 @@ class AddressTable:
         return known
 
     def held(self) -> list[ServiceAddress]:
-        """Those that are here."""
+        """The addresses that this gateway holds."""
         return [known for known in self._known.values() if known.state is AddressState.HELD]
 
     def held_by(self, name: GatewayName) -> list[ServiceAddress]:
-        """Those of which another gateway is the holder."""
+        """The addresses that the named gateway holds."""
         return [known for known in self._known.values() if name in known.claims and known.holder == name]

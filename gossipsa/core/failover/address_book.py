@@ -25,30 +25,30 @@ from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 ADDRESSES_A_MESSAGE_MAX = 1024
 ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
 _TOLD_AGAIN_NS = 4_000_000
-"""For each address of a long list, until the whole is told again: 40 s for ten thousand."""
+"""Interval between two transmissions of a long list, per address in it: 40 s for 10,000 addresses."""
 _AWAITED = b""
-"""In place of the digest of a client that has not confirmed its takeover. Such an address is reserved, but
-leasing it is no clash: the client may be gone for good."""
+"""Replaces the identity digest of a client that has not confirmed its takeover. Such an address is reserved,
+but leasing it is not a clash, because the client may never return."""
 _AWAITED_A_TURN = 2048
 """How many records are unpacked each second to find the homes of such clients."""
 _CLASHES_MAX = 64
 
 
 class _Home(msgspec.Struct):
-    """What our clients have of one gateway's addresses."""
+    """The virtual IPs that our clients have from one home gateway's pools."""
 
     held: dict[ClientId, tuple[HeldAddress, ...]] = {}
     added: list[HeldAddress] = []
-    """Since it was last told anything."""
+    """Addresses added since the last message to the home gateway."""
     told: tuple[HeldAddress, ...] = ()
-    """The whole list, as it was told last."""
+    """The complete list as last sent."""
     told_ns: int = 0
     is_current: bool = True
-    """False if that may be another one than `held` makes."""
+    """False if `held` may have changed since `told` was sent."""
 
 
 class AddressBook(FailoverComponent):
-    """What others hold of our pools' addresses, and what we hold of theirs."""
+    """Tracks which of our virtual IPs are in use at other gateways, and which of theirs are in use here."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -57,14 +57,15 @@ class AddressBook(FailoverComponent):
         self._awaited: dict[ClientId, GatewayName] = {}
         """The homes of clients that we are trying to take over."""
         self._silent_ns: dict[GatewayName, int] = {}
-        """Since when those are dead of whom there is a list."""
+        """Since when each gateway in `_held` has been dead."""
         self._addresses: frozenset[IpAddress] | None = frozenset()
         self._reported: dict[tuple[ClientId, IpAddress], None] = {}
-        """Clashes of clients that are ours: lists come again and again."""
+        """Clashes of our clients that were already reported. The same list arrives repeatedly."""
 
     @property
     def held(self) -> frozenset[IpAddress]:
-        """Addresses of our pools that clients of other gateways have; one object while nothing changes."""
+        """Addresses from our pools that other gateways' clients use. The same object until the set
+        changes."""
         if self._addresses is None:
             self._addresses = frozenset[IpAddress]().union(*self._held.values())
         return self._addresses
@@ -81,23 +82,23 @@ class AddressBook(FailoverComponent):
         return tuple(found)
 
     def gateway_restarted(self, name: GatewayName) -> None:
-        """A new boot tells of those that it has, if any."""
+        """Discard a restarted gateway's list. The new instance sends its own."""
         self._forget(name)
         self.gateway_alive(name)
 
     def gateway_alive(self, name: GatewayName) -> None:
-        """It may have missed, or forgotten, what it was told."""
+        """Resend the complete list to a gateway, which may have missed or forgotten it."""
         home = self._homes.get(name)
         if home is not None:
             home.told, home.is_current = (), False
 
     def tell(self, *, now_ns: int) -> None:
-        """Tells homes that live what changed. Called about each second."""
+        """Send changed lists to live home gateways, and expire those of dead gateways. Call once a second."""
         for name in tuple(self._held):
             if self._peers.is_live(name):
                 self._silent_ns.pop(name, None)
             elif now_ns - self._silent_ns.setdefault(name, now_ns) >= self._settings.hold_ns:
-                # Whoever was to take its clients over has done so, or given up.
+                # By now the dead gateway's clients have been taken over or given up.
                 self._forget(name)
         self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
         self.finish()
@@ -108,12 +109,12 @@ class AddressBook(FailoverComponent):
             home.added.clear()
 
     def finish(self) -> None:
-        """Ends a run of the core: a thousand clients may come in a second."""
+        """Process the clients that came or went in this run of the core. There can be 1,000 a second."""
         for client, is_here in self._replicator.take_away_news():
             self._note(client, is_here=is_here)
 
     def _note(self, client: ClientId, *, is_here: bool) -> None:
-        """A client of another gateway's pools came, changed or went."""
+        """Update the lists after a client from another gateway's pools came, changed or went."""
         self._awaited.pop(client, None)
         if not is_here:
             for home in self._homes.values():
@@ -166,7 +167,7 @@ class AddressBook(FailoverComponent):
                 self._outbox.send(name, HoldAddresses(held=part, first=not number))
 
     def hear(self, sender: GatewayName, message: HoldAddresses) -> None:
-        """A gateway tells what it holds of our addresses."""
+        """Store the addresses from our pools that another gateway's clients use, and report clashes."""
         held = {} if message.first else self._held.get(sender, {})
         for entry in message.held:
             held[entry.address] = entry.peer or held.get(entry.address, _AWAITED)
@@ -182,7 +183,7 @@ class AddressBook(FailoverComponent):
                     self._report(client, entry.address, sender)
 
     def check(self, record: ClientRecord) -> None:
-        """Reports it if another client has an address that our IKE daemon has just given to this one."""
+        """Report a clash if our IKE daemon has just leased this client an address that another one uses."""
         peer = _peer_of(record)
         for address in record.virtual_addresses:
             holder = self._holder_of(address, peer, record.client)
@@ -190,7 +191,7 @@ class AddressBook(FailoverComponent):
                 self._report(record.client, address, holder)
 
     def _forget(self, name: GatewayName) -> None:
-        """What a gateway told holds no more."""
+        """Discard the list received from a gateway."""
         self._held.pop(name, None)
         self._silent_ns.pop(name, None)
         self._addresses = None
@@ -211,6 +212,6 @@ class AddressBook(FailoverComponent):
 
 
 def _peer_of(record: ClientRecord) -> bytes:
-    """Tells clients apart by their identities, which are nobody else's business."""
+    """A digest that distinguishes clients by their IKE and EAP identities without disclosing them."""
     ike_sa = record.state.ike_sa
     return hash_of_identities(ike_sa.remote_identity, ike_sa.remote_eap_identity).digest()

@@ -1,11 +1,12 @@
-"""After a start: what an earlier boot of ours owned is found again, and adopted or released.
+"""Recovers the clients of this gateway's previous instance after gossipsa restarts.
 
-A gateway daemon that died alone left its clients with the IKE daemon and the kernel. Their records come back
-from the replicas (`RecoveryRequester`); the IKE daemon says which of the clients it still has.
+If only gossipsa died, its clients are still in the IKE daemon and the kernel. The replicas return their
+records (`RecoveryRequester`), and the IKE daemon reports which clients it still has. Those are adopted. The
+others are released, so that a replica can take them over. Adopting or releasing a client is called settling
+it.
 
-There may be a hundred thousand: they are taken up some at a time, so that the mesh hears of us meanwhile.
-Each is owned, or released, in one go, and before anything that names it is looked at: nobody can tell that
-not all were at once.
+There may be 100,000 clients, so they are settled in batches to keep the daemon responsive to the mesh. A
+client is always settled before any input that names it is handled, so the batching is not observable.
 """
 
 from __future__ import annotations
@@ -58,15 +59,16 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.wire.keyring import Keyring
 
 LOOKED_AT_AT_ONCE = 1_024
-"""Records that came back: some 10 ms of work."""
+"""Returned records examined per batch: about 10 ms of work."""
 SETTLED_AT_ONCE = 96
-"""Clients owned or released: the same."""
+"""Clients adopted or released per batch: about 10 ms of work."""
 FOUND_WITHIN_NS = 20_000_000_000
-"""After the first word of the IKE daemon: until then it has told of all that it had before our start."""
+"""After its first report, the IKE daemon needs at most this long to report all clients from before our
+start."""
 
 
 class Adoption(FailoverComponent):
-    """Recalls records, has the driver look for their clients, and owns those that are there."""
+    """Requests our records from the replicas, and adopts the clients that the driver finds on this host."""
 
     def __init__(
         self,
@@ -92,25 +94,25 @@ class Adoption(FailoverComponent):
         self._rekeys = rekeys
         self._recall: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
-        """Records that are yet to be looked at."""
+        """Returned records that have not been examined yet."""
         self._recalled: dict[ClientId, ClientRecord] = {}
-        """Those whose clients the driver looks for, or has found out about."""
+        """Records of unsettled clients that the driver is looking for or has reported on."""
         self._unasked: list[tuple[ClientId, ClientState]] = []
         self._has_asked = False
         self._present: dict[ClientId, bool] = {}
-        """Clients yet to be owned, or released: whether they are there."""
+        """Whether each client that is waiting to be settled is still on this host."""
         self._counters: dict[int, SaCounters] = {}
-        """Of those that are there, by inbound SPI."""
+        """Counters of the present clients' SAs, by inbound SPI."""
         self._has_heard = False
         self._forsaken: dict[ClientId, None] = {}
-        """Clients that nothing serves, here or elsewhere."""
+        """Clients that no gateway serves and of which no replica has a copy."""
         self._callers: dict[GatewayInstance, tuple[ClientId, ...]] = {}
-        """Gateways that may have told clients of an earlier boot of ours to come, and have died since."""
+        """Dead instances that may have redirected clients of our previous instance, with those clients."""
         self._callers_of_any: dict[GatewayInstance, None] = {}
-        """Those of them that may have called whoever is yet to be found."""
+        """The instances among them that may also have redirected clients that we have not found yet."""
         self._finding_until_ns = 0
         self._present_ids: dict[ClientId, ClientId] = {}
-        """Of clients whose records came too late, by the ids of those."""
+        """The current ID of each client whose record was returned too late, by the ID in that record."""
         self._released_at: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
 
     @property
@@ -119,12 +121,12 @@ class Adoption(FailoverComponent):
 
     @property
     def has_settled(self) -> bool:
-        """True once it is known which clients an earlier boot left here, and they are ours."""
+        """True once all clients of the previous instance are adopted or released."""
         return self._has_heard and not self._present
 
     @property
     def is_settling(self) -> bool:
-        """True while there are clients that came back and are neither ours nor released yet."""
+        """True while clients with returned records are waiting to be adopted or released."""
         return bool(self._recalled)
 
     def is_finding(self, *, now_ns: int) -> bool:
@@ -132,23 +134,23 @@ class Adoption(FailoverComponent):
         return not self._has_heard or now_ns < self._finding_until_ns
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
-        """The time for answers begins; with nobody to ask it ends at once."""
+        """Start waiting for returned records. Without other gateways, the wait ends immediately."""
         self._recall = RecoveryRequester(me=self._me.gateway, now_ns=now_ns)
         if is_alone:
             self._recall.joined()
 
     def stood_still(self, late_ns: int) -> None:
-        """We had no turn for so long."""
+        """Extend the wait for records by the time for which this daemon stalled."""
         if self._recall is not None:
             self._recall.stood_still(late_ns)
 
     def gateway_joined(self, name: GatewayName, *, live: int) -> None:
-        """It is asked, once there has been a start, if it is one of few live ones."""
+        """Ask a gateway for our records, if recovery has started and there are only few live gateways."""
         if self._recall is not None:
             self._recall.ask(name, live=live)
 
     def gateway_lost(self, name: GatewayName) -> None:
-        """A gateway failed or left: nobody waits for its answer."""
+        """Stop waiting for records from a gateway that failed or left."""
         if self._recall is not None:
             self._recall.forget(name)
 
@@ -158,7 +160,7 @@ class Adoption(FailoverComponent):
         return None if self._recall is None else self._recall.next_deadline_ns(now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
-        """Goes on with what is too much for one run."""
+        """Process the next batch of pending work."""
         forsaken, self._forsaken = self._forsaken, {}
         for client in forsaken:
             self._take_back(client, now_ns)
@@ -168,7 +170,8 @@ class Adoption(FailoverComponent):
             self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
 
     def finish(self, *, has_joined: bool, now_ns: int) -> None:
-        """Ends a run of the core: asks whom it is time to ask, and looks whether all have answered."""
+        """At the end of a run of the core, send the due requests and check whether all records have
+        arrived."""
         if self._recall is None:
             return
         if has_joined:
@@ -179,7 +182,7 @@ class Adoption(FailoverComponent):
             self._take_returned(self._recall)
 
     def hear_return(self, sender: GatewayInstance, message: ReturnRecords, *, now_ns: int) -> None:
-        """Records of ours, from one that keeps them or took them over."""
+        """Handle records returned by a replica, or by a gateway that took their clients over."""
         recall = self._recall
         assert recall is not None
         refused = recall.hear(sender.gateway, message, now_ns=now_ns)
@@ -189,7 +192,7 @@ class Adoption(FailoverComponent):
             self._take_returned(recall)
 
     def adopted(self, event: ClientsAdopted, *, now_ns: int) -> None:
-        """The driver has looked: clients that are there are ours again, above the epoch that they had."""
+        """Handle the driver's search result. Clients that are present are adopted under a higher epoch."""
         self._present |= dict.fromkeys(event.clients, True) | dict.fromkeys(event.absent, False)
         self._counters.update({entry.inbound_spi: entry for entry in event.counters})
         self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
@@ -198,13 +201,14 @@ class Adoption(FailoverComponent):
         self._has_heard = True
 
     def found(self, client: ClientId, *, now_ns: int) -> None:
-        """The IKE daemon speaks of a client: it was there, even if the driver has not said so yet."""
+        """Adopt a client that the IKE daemon has mentioned, without waiting for the driver's search
+        result."""
         if client in self._recalled:
             self._present.setdefault(client, True)
             self.settle((client,), now_ns=now_ns)
 
     def settle(self, clients: Iterable[ClientId], *, now_ns: int) -> None:
-        """Owns or releases those of whom the driver has told, and of whom nothing was made yet."""
+        """Adopt or release those of the given clients that the driver has reported and that are unsettled."""
         counters: list[SaCounters] = []
         absent = []
         for client in clients:
@@ -214,7 +218,7 @@ class Adoption(FailoverComponent):
             record = self._recalled.pop(client, None)
             if record is None:
                 if not is_present:
-                    # It was found, and is gone since.
+                    # The client was adopted early by `found`, and has disappeared since.
                     self._own_clients.deleted(client)
                 continue
             if self._is_owned(record):
@@ -231,13 +235,17 @@ class Adoption(FailoverComponent):
             self._counters.clear()
 
     def hear_of_calls(self, caller: GatewayInstance) -> None:
-        """An earlier boot of a gateway died before it could tell whom of our clients it had called."""
+        """Note that a gateway's previous instance died before reporting which of our clients it
+        redirected."""
         self._callers[caller] = self._replicator.take_lost(caller)
 
     def take_called(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
-        """Once it is known which clients are here: those to call back, unless they speak, as if each caller
-        had left them to us. One that had no records of ours in our time called them before that: it may have
-        been any of those that were found again."""
+        """Once adoption has settled, yield the clients to reclaim if they stay silent.
+
+        Each client comes with the instance that may have redirected it, and is treated as if that instance
+        had given it up. An instance that had no copies from our current instance redirected clients before
+        our restart, so any adopted client may be affected.
+        """
         if not self.has_settled or not self._callers:
             return
         callers, self._callers = self._callers, {}
@@ -250,11 +258,12 @@ class Adoption(FailoverComponent):
                 yield caller, client
 
     def callers_of(self, case: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
-        """The same of a client that is new to us: it may have been there before, and have no record."""
+        """Instances that may have redirected a newly reported client, if it may predate our restart."""
         return tuple(self._callers_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
-        """A taker tells of its call by the id that its copy has."""
+        """Translate the client IDs in another gateway's answers, which come from its copies, to current
+        IDs."""
         answers = (
             msgspec.structs.replace(each, client=self._present_ids.get(each.client, each.client))
             for each in message.answers
@@ -262,10 +271,10 @@ class Adoption(FailoverComponent):
         return AnswerOffers(answers=tuple(answers))
 
     def lost(self, client: ClientId, epoch: Epoch, *, is_here: bool = False) -> None:
-        """Nothing here serves a client that is ours: whoever has a copy of its record takes it over.
+        """Release a client that we own but no longer serve, so that a replica takes it over.
 
         Args:
-            is_here: it speaks to us. Where there are no copies it is called from here once more.
+            is_here: the client still sends to us. In a mesh without copies, we take it over again ourselves.
         """
         case = self._contexts.ours(client)
         if case is not None and case.record.epoch == epoch:
@@ -275,25 +284,25 @@ class Adoption(FailoverComponent):
                 self._forsaken[client] = None
 
     def release_if_lost(self, case: ClientContext) -> None:
-        """A client that nothing here serves, if there is a copy by now."""
+        """Release a client that we no longer serve, once a replica has acknowledged its record."""
         # mark: release-after-first-copy
         if case.installed.is_lost and case.owned.acknowledged_by():
             # mark: lost-client-released
             self._release([self._contexts.disown(case, is_released=True)])
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
-        """To which addresses clients speak that were released since the last call, and who has copies."""
+        """The gateway addresses of clients released since the last call, each with the clients' replicas."""
         released_at, self._released_at = self._released_at, {}
         return released_at
 
     def _take_back(self, client: ClientId, now_ns: int) -> None:
-        """Nothing serves a client, and nobody else has its record: it is called as if it had brought that."""
+        """Take over a lost client of which no replica has a copy, as if it had presented a ticket."""
         case = self._contexts.ours(client)
         if case is None or not case.installed.is_lost:
             return
         record, taken = case.record, case.whereabouts.taken
         if taken is not None and self._peers.is_alive(taken.owner):
-            # One that offered it, and has not heard that it came, would wait for that.
+            # A former owner that offered the client, and missed the takeover, would keep waiting for it.
             # mark: client-left-to-former-owner
             self._notices.leave_to(taken, taken.owner)
         self._contexts.disown(case)
@@ -303,11 +312,11 @@ class Adoption(FailoverComponent):
         self._coordinator.hear_release(self._me, (RecordVersion.of(brought),), now_ns=now_ns)
 
     def settle_all(self, *, now_ns: int) -> None:
-        """At once, however many."""
+        """Settle all reported clients now, without batching."""
         self.settle(tuple(self._present), now_ns=now_ns)
 
     def settle_owner_of(self, outbound_spi: int, *, now_ns: int) -> None:
-        """Whoever may have an SA: the kernel tells of it, and does not know the client."""
+        """Settle the client that has this SA. Kernel events name only the SPI, not the client."""
         owners = [
             client
             for client in self._present
@@ -321,7 +330,7 @@ class Adoption(FailoverComponent):
         self._look_at_some()
 
     def _look_at_some(self) -> None:
-        """Asks the driver for the clients of the records that came, once all were looked at."""
+        """Examine a batch of returned records. After the last batch, ask the driver to find their clients."""
         recall = self._recall
         assert recall is not None
         taken = []
@@ -334,8 +343,8 @@ class Adoption(FailoverComponent):
                 continue
             served = tuple(self._connections.served_here(record))
             if any(case.installed.found_ns is None for case in served):
-                # The IKE daemon told of the client before its record came, and so it became a new one; or it
-                # has connected anew.
+                # The client is already served under a new ID: either the IKE daemon reported it before its
+                # record arrived, or it has reconnected.
                 # mark: old-record-dropped-everywhere
                 self._drop_everywhere(record)
                 for case in served:
@@ -350,7 +359,7 @@ class Adoption(FailoverComponent):
         self._release(taken)
         if self._returned or (self._has_asked and not self._unasked):
             return
-        # One question for all: the IKE daemon asks its clients who they are if nobody names them.
+        # Send one request for all clients, because the IKE daemon queries any client that we do not name.
         clients, self._unasked, self._has_asked = tuple(self._unasked), [], True
         self._outbox.do(AdoptClients(clients=clients))
 
@@ -368,7 +377,7 @@ class Adoption(FailoverComponent):
         epoch = Epoch.above(record.epoch.counter, self._me.boot)
         kept = self._store.peek(record.client)
         if kept is not None and kept.epoch < epoch:
-            # A former owner sent us a copy of its own before we knew that the client is here.
+            # A former owner sent us its copy before we knew that the client is here.
             self._coordinator.takeovers.superseded(record.client, None, now_ns=now_ns)
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
@@ -383,22 +392,23 @@ class Adoption(FailoverComponent):
         if record.epoch.counter:
             self._used_message_ids.recover(case, now_ns=now_ns)
         else:
-            # Its taker has returned it: what that one has yet to send would call the client away from there.
+            # The record came from a gateway that took the client over. Sending its outstanding requests would
+            # redirect the client away from that gateway.
             # mark: returned-client-not-redirected
             self._replicator.note_untaken(record.client, None)
         if record.is_brought or any(
             key.creator.gateway != self._me.gateway or key.ceiling > CREATOR_CEILING for key in record.keys
         ):
-            # It was taken over, and an earlier boot may not have come to rekey it. Or the record is of a
-            # ticket, and has no keys of CHILD_SAs.
+            # The client was taken over, and the previous instance may have died before rekeying it. Or the
+            # record was made from a ticket, and has no CHILD_SA keys.
             self._rekeys.schedule(record.client, now_ns=now_ns)
 
     def _as_known_meanwhile(self, record: ClientRecord) -> ClientRecord:
-        """The IKE daemon may have told of the client under a new id when it was already asked for this one,
-        by which it calls it from now on. Nobody else would end what we made of the new id.
+        """Merge in a duplicate that the IKE daemon reported under a new ID while the search was in progress.
 
-        Replicas may have lanes of its keys under that id. So there are none to give under this one: the lack
-        of them leads to a rekey.
+        The IKE daemon uses the record's ID from now on, so nothing else would delete the duplicate. Replicas
+        may hold lanes of the client's keys under the duplicate's ID. No lanes can therefore be granted under
+        the record's ID, and that shortage triggers a rekey.
         """
         for case in tuple(self._connections.served_here(record)):
             known = case.record
@@ -411,7 +421,8 @@ class Adoption(FailoverComponent):
         return record
 
     def _is_owned(self, record: ClientRecord) -> bool:
-        """True if the client is ours anyway, perhaps since its record was asked for: its keepers are told."""
+        """True if we already own the client. If so, announce that to the gateways that returned its
+        record."""
         if record.client not in self._replicator:
             return False
         if self._recall is not None:
@@ -420,18 +431,20 @@ class Adoption(FailoverComponent):
         return True
 
     def _has_moved_on(self, record: ClientRecord) -> bool:
-        """True if the client has obeyed another gateway since, whose copy came before our own record did."""
+        """True if a copy from another gateway shows that the client confirmed a later redirect there."""
         kept = self._store.get(record.client)
         return kept is not None and obeyed_later(kept.obeyed, record.obeyed) is True
 
     def _is_accounted_for(self, client: ClientId) -> bool:
-        """True if what is here of a client is of a takeover under way, or being deleted: an earlier boot left
-        nothing, or it had failed."""
+        """True if the client's local SAs belong to a takeover in progress or are being deleted.
+
+        The previous instance cannot have left any SAs then, or installing them would have failed.
+        """
         case = self._contexts.get(client)
         return case is not None and (case.state in INSTALLED or case.is_leaving)
 
     def _release(self, records: Iterable[ClientRecord]) -> None:
-        """Ends what the kernel may have of clients that are gone, and tells those who keep their records."""
+        """Remove absent clients' remaining kernel state, and notify the gateways that have their records."""
         released: dict[GatewayName, list[RecordVersion]] = {}
         taken: dict[GatewayName, list[Ownership]] = {}
         for record in records:
@@ -439,17 +452,17 @@ class Adoption(FailoverComponent):
             if not self._is_accounted_for(record.client):
                 # mark: recovered-record-released
                 self._removals.release(record)
-            # Who returned a record may be no replica any more, and would wait for us for ever.
+            # A gateway that returned the record may no longer be a replica, and would wait forever.
             holders = dict.fromkeys(self._holders(record))
             kept = self._store.peek(record.client)
             if kept is not None and kept.epoch > record.epoch:
-                # Its taker may not know all who have a copy of ours.
+                # The new owner may not know every gateway that has a copy from us.
                 ownership = Ownership.of(kept.unpack())
                 for name in holders:
                     taken.setdefault(name, []).append(ownership)
                 continue
             if record.epoch.counter:
-                # The lowest epoch is that of a record which its taker has returned: that one serves it.
+                # Epoch 0 marks a record returned by the client's new owner, which already serves it.
                 self._replicator.release(record.client)
                 self._released_at[record.state.ike_sa.local.address] = record.replicas
             for name in holders:
@@ -462,7 +475,7 @@ class Adoption(FailoverComponent):
                 self._outbox.send(name, ReleaseRecords(versions=part))
 
     def _holders(self, record: ClientRecord) -> tuple[GatewayName, ...]:
-        """Who returned the record, and who keeps it by its own word."""
+        """The gateways that returned the record, and the replicas that the record lists."""
         keepers = self._recall.take_keepers(record.client) if self._recall is not None else ()
         return (*keepers, *(holder.gateway for holder in record.replicas))
 
@@ -473,16 +486,20 @@ class Adoption(FailoverComponent):
 
 
 def _was_found(case: ClientContext) -> bool:
-    """True for a client that an earlier boot may have left here, with a record or without. One that has just
-    connected looks the same for a moment: to call it back does no harm."""
+    """True if the previous instance may have left this client here, with or without a record.
+
+    A client that has just connected briefly looks the same, but reclaiming it is harmless.
+    """
     record = case.record
     is_without_record = record.state.is_bare or record.found_ike_sa == case.ike_sa.spis
     return is_without_record or case.installed.found_ns is not None
 
 
 def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:
-    """Of whom another gateway speaks when it says who owns them, or will: they have to be ours, or released,
-    before that. None for messages that change nothing at an owner."""
+    """The clients that must be settled before this message about their ownership is handled.
+
+    Empty for messages that change nothing at an owner.
+    """
     match message:
         case PutRecords(copies=copies):
             return tuple(copy.record.client for copy in copies)

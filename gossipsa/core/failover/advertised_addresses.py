@@ -1,14 +1,14 @@
-"""Where a client is served, and which addresses it is told.
+"""Chooses the address on which a client is served, and the additional addresses that it is sent.
 
-A client that connected to a service address is served there, wherever that is by now (see `addresses`);
-others come to the taker's own address.
+A client that connected to a service address stays on that address, whichever gateway holds it (see
+`gossipsa.core.addresses`). Other clients move to the new owner's own address.
 
-A client with MOBIKE that has changed its own network asks at all the addresses that it knows, and stays with
-the first one that answers (RFC 4555 section 3.5). Those that it learnt when it connected are the dead
-gateway's. So whoever calls it tells it all of its own, of both families, and those of the replicas: one of
-them takes over next.
+After changing networks, a MOBIKE client tries all gateway addresses that it knows, and stays with the first
+that answers (RFC 4555 section 3.5). The addresses that it learned when it connected are the dead gateway's. A
+redirect therefore lists the new owner's addresses of both families, and those of the replicas, one of which
+would take over next.
 
-Behind a 1:1 NAT a client is served on the local address, and only ever told public ones.
+Behind a 1:1 NAT, a client is served on the local address, but is only sent public addresses.
 """
 
 from __future__ import annotations
@@ -25,39 +25,39 @@ from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
 from gossipsa.ikev2.nat_detection import is_encapsulated
 
 _ADDRESSES_MAX = 8
-"""strongSwan tells no more itself, and takes 20 notifies in a message."""
+"""strongSwan itself advertises no more than this, and accepts 20 notify payloads in a message."""
 
 
 class Places(Protocol):
-    """Service addresses, as takeovers see them."""
+    """What the failover code needs to know about service addresses."""
 
     @property
     def paths(self) -> PathProber:
-        """From those that are here to clients."""
+        """Probes the paths from service addresses on this host to their clients."""
 
     def is_service_address(self, address: IpAddress) -> bool:
-        """True if it moves with its clients."""
+        """True for a service address of any gateway."""
 
     def is_served_here(self, address: IpAddress) -> bool:
-        """True if it is here, or will be in a moment."""
+        """True if this gateway holds the address, or is about to."""
 
     def is_served_elsewhere(self, address: IpAddress) -> bool:
-        """True if it is at another gateway that lives, or will be in a moment."""
+        """True if another live gateway holds the address, or is about to."""
 
     def moves_with_clients(self, address: IpAddress) -> bool:
-        """True if it is here, and others can take it."""
+        """True if this gateway holds the address and a standby can take it over."""
 
     def could_be_here(self, address: IpAddress) -> bool:
-        """True if we would take it with its clients."""
+        """True if this gateway would take over the address and its clients."""
 
 
 class AdvertisedAddresses:
-    """Chooses where clients are served, and what they are told.
+    """Chooses the addresses on which clients are served, and those advertised to them.
 
     Args:
-        own: our public IKE addresses, until the membership entry has others.
+        own: our public IKE addresses, used until our membership entry has some.
         translated: the local address of each family that is behind a 1:1 NAT.
-        places: None if no address moves.
+        places: None if there are no service addresses.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class AdvertisedAddresses:
 
     @property
     def local(self) -> tuple[IpAddress, ...]:
-        """The host's addresses that `own` lead to."""
+        """The host's local addresses that correspond to the public addresses in `own`."""
         return replace_by_family(self.own, self._translated)
 
     def translate_to(self, translated: tuple[IpAddress, ...]) -> bool:
@@ -138,19 +138,21 @@ class AdvertisedAddresses:
         )
 
     def serving(self, record: ClientRecord, remote: Endpoint) -> IpAddress | None:
-        """Where we serve a client that is at `remote`; None if we have no address of its family."""
+        """The local address on which to serve a client at `remote`; None if we have none of its family."""
         known = record.state.ike_sa.local.address
         if self._places is not None and self._places.is_served_here(known):
             return known
         return self._own_for(remote)
 
     def is_service_address(self, address: IpAddress) -> bool:
-        """True if it moves with its clients."""
+        """True for a service address of any gateway."""
         return self._places is not None and self._places.is_service_address(address)
 
     def is_address_here(self, address: IpAddress) -> bool | None:
-        """Whether an address of clients is here, or will be; None for one that does not move, or is
-        nowhere."""
+        """True if a service address is or will be here, False if at another gateway.
+
+        None if no live gateway will hold it, or it is not a service address.
+        """
         if self._places is None or not self._places.is_service_address(address):
             return None
         if self._places.is_served_here(address):
@@ -158,19 +160,19 @@ class AdvertisedAddresses:
         return False if self._places.is_served_elsewhere(address) else None
 
     def could_serve(self, record: ClientRecord) -> IpAddress | None:
-        """Where we would serve a client whose gateway lives."""
+        """The local address on which we would serve a client if its current owner failed."""
         ike_sa = record.state.ike_sa
         if self._places is not None and self._places.could_be_here(ike_sa.local.address):
             return ike_sa.local.address
         return self._own_for(ike_sa.remote)
 
     def moves_with_address(self, record: ClientRecord) -> bool:
-        """True for a client of ours that need not be moved by itself: its address takes it along."""
+        """True if one of our clients moves with its service address, and needs no switchover of its own."""
         address = record.state.ike_sa.local.address
         return self._places is not None and self._places.moves_with_clients(address)
 
     def paths_from(self, address: IpAddress) -> PathProber | None:
-        """What has to be tried before a client is called from an address; None if it leads nowhere else."""
+        """The prober to use before redirecting a client from a service address; None for other addresses."""
         if self._places is None or not self._places.is_service_address(address):
             return None
         return self._places.paths
@@ -179,9 +181,9 @@ class AdvertisedAddresses:
         return next((own for own in self.local if own.version == remote.address.version), None)
 
     def of_takers(self, owned: OwnedRecord) -> tuple[IpAddress, ...]:
-        """From where a client of ours would be called if we died, the likeliest first.
+        """The addresses from which standbys would redirect one of our clients, the most likely first.
 
-        Nowhere else than from where it is served, if that address moves with it.
+        Empty for a client of a service address, whose gateway address does not change.
         """
         record = owned.record
         if self.is_service_address(record.state.ike_sa.local.address):
@@ -190,9 +192,9 @@ class AdvertisedAddresses:
         return tuple(address for holder in able for address in self._peers.ike_addresses(holder.gateway))
 
     def besides(self, address: IpAddress, record: ClientRecord) -> tuple[IpAddress, ...]:
-        """Where a client may find us or its replicas, but for the address that it is called from.
+        """Our and the replicas' addresses to advertise to a client, except the redirect's source `address`.
 
-        Nowhere, if that moves with it: at any other one it would be behind.
+        Empty for a service address: a client that switched to another address would no longer move with it.
         """
         if self.is_service_address(address):
             return ()

@@ -1,10 +1,12 @@
-"""At a replica: which clients could be taken over here.
+"""Checks, on a replica, which clients this gateway could take over.
 
-A copy counts only where its client can be taken over. Each record is looked at when it comes, and again when
-our IKE daemon has another configuration, or we have other addresses. Its owner is told why we could not take
-the client, and when that is over. What the core cannot tell itself it asks of the driver, some clients at a
-time. If the answer is late, or the IKE daemon is down, the owner is told that the copy is not checked. Such a
-copy does not count as protection, but a takeover is still tried with it.
+A copy protects a client only if the replica could serve it. Each record is checked on arrival, and again when
+our capabilities change, that is, the IKE daemon's configuration or our addresses. The owner is sent the
+reason why we could not take a client over, and is notified when that reason no longer applies.
+
+Checks that need the IKE daemon go to the driver in batches. If the result is late, or the IKE daemon is down,
+the copy is reported to the owner as unchecked. Such a copy does not count as protection, but a takeover is
+still tried with it.
 """
 
 from __future__ import annotations
@@ -27,20 +29,21 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
 
 _LOOKED_AT_AT_ONCE = 32
-"""Some 5 ms of work."""
+"""Copies checked per batch: about 5 ms of work."""
 _MEANS_SETTLE_NS = 4_000_000_000
-"""An IKE daemon that has just started loads its connections one after the other: what it lacks meanwhile
-would have thousands of copies made elsewhere, and dropped again."""
+"""Delay before rechecking after our capabilities change. A starting IKE daemon loads its connections one by
+one, and refusing clients meanwhile would make owners create and then drop thousands of copies elsewhere."""
 _RETRY_NS = 30_000_000_000
 """Between further tries to check copies that the driver could not check."""
 _TOLD_AT_ONCE = 64
-"""A reason can be long."""
+"""Verdicts per message. Each may carry a long reason."""
 _NEW_MEANS = ClientId(b"")
-"""Waits among the clients of whom an owner is to be told: it may try again those that are not here."""
+"""Queued in place of a client ID to tell an owner that our capabilities changed, so that it may retry clients
+that have no copy here."""
 
 
 class Eligibility(FailoverComponent):
-    """Finds out about each copy here, and tells the owners."""
+    """Checks each copy on this gateway, and sends the verdicts to the owners."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -48,31 +51,31 @@ class Eligibility(FailoverComponent):
         self._resend_interval_ns = shared.settings.replication.resend_interval_ns
         self._to_look_at: dict[ClientId, None] = {}
         self._arrived: dict[ClientId, None] = {}
-        """New, changed or unchecked copies. They are looked at first, also while new means settle."""
+        """New, changed or unchecked copies. They are checked first, even while capabilities settle."""
         self._unchecked = UncheckedCopies()
         self._retry_ns = 0
         self._has_ike_daemon = True
         self._being_checked: dict[ClientId, Epoch] | None = None
-        """Whom the driver was asked about, and has not answered for."""
+        """The clients of the check that the driver is running, if any."""
         self._means = 0
-        """Counts how often our means changed."""
+        """Counts the changes of our capabilities."""
         self._has_new_means = False
         self._settled_ns: int | None = None
-        """When new means count as settled: nothing is looked at before."""
+        """When changed capabilities count as settled. `_to_look_at` waits until then."""
         self._deliveries: dict[GatewayName, CounterDelivery] = {}
-        """Of verdicts, to owners that were ever refused a client."""
+        """Verdicts awaiting acknowledgement, by owner."""
         self._messages = 0
         self._able: dict[ClientId, None] = {}
-        """Whose owner is gone, and who can be taken since this was last asked."""
+        """Clients of dead owners that became eligible since the last call of `take_able`."""
         self._now_ns = 0
 
     def take_able(self) -> tuple[ClientId, ...]:
-        """Clients of dead gateways that could not be taken over, and can be since the last call."""
+        """Clients of dead gateways that have become eligible for takeover since the last call."""
         able, self._able = tuple(self._able), {}
         return able
 
     def kept(self, clients: Iterable[ClientId]) -> None:
-        """New or newer records came."""
+        """Queue checks for new or updated copies."""
         arrived = dict.fromkeys(clients)
         self._arrived.update(arrived)
         self._unchecked.add(arrived)
@@ -82,7 +85,8 @@ class Eligibility(FailoverComponent):
         return client not in self._unchecked
 
     def ike_daemon_is(self, *, there: bool) -> None:
-        """Without an IKE daemon no copy can be checked, and earlier results do not hold."""
+        """Note whether the IKE daemon runs. Without it, no copy can be checked and earlier results are
+        void."""
         self._has_ike_daemon = there
         if there:
             self.means_changed()
@@ -90,14 +94,14 @@ class Eligibility(FailoverComponent):
             self.kept(self._store.clients())
 
     def means_changed(self) -> None:
-        """IKE daemon or addresses are not what they were."""
+        """Recheck all copies because the IKE daemon's configuration or our addresses changed."""
         self._means += 1
         self._has_new_means = True
         self._to_look_at.update(dict.fromkeys(self._store.clients()))
         self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
 
     def checked(self, event: ClientsChecked) -> None:
-        """The driver found out. Clients that it leaves out stay unchecked, and are tried again later."""
+        """Handle the driver's results. Clients without a result stay unchecked, and are retried later."""
         asked, self._being_checked = self._being_checked or {}, None
         reasons = dict(event.reasons) if self._has_ike_daemon else {}
         for client in asked:
@@ -105,19 +109,19 @@ class Eligibility(FailoverComponent):
                 self._conclude(client, reasons.get(client))
 
     def failed(self, client: ClientId, reason: str) -> None:
-        """It was tried, and could not be done for a reason that lies in the client."""
-        # What is in the way for a while is no reason to give up.
+        """Mark a client as ineligible after its takeover failed for a reason specific to that client."""
+        # IN_USE is temporary, so it does not make the client ineligible.
         if client in self._store and IneligibleReason.of(reason) is not IneligibleReason.IN_USE:
             self._judge(client, reason)
 
     def hear_acknowledgement(self, sender: GatewayInstance, number: int, *, now_ns: int) -> None:
-        """An owner has noted what it was told."""
+        """Handle an owner's acknowledgement of a `TellVerdicts` message."""
         delivery = self._deliveries.get(sender.gateway)
         if delivery is not None:
             delivery.acknowledged(number, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core."""
+        """At the end of a run of the core, check the next batch of copies and send the due verdicts."""
         self._now_ns = now_ns
         if self._has_new_means:
             self._has_new_means, self._settled_ns = False, now_ns + _MEANS_SETTLE_NS
@@ -156,7 +160,7 @@ class Eligibility(FailoverComponent):
         )
 
     def _can_be_told(self, owner: GatewayName) -> bool:
-        """One that is not there may be back, and is told then."""
+        """True if the owner is live and understands verdicts. Otherwise they stay queued for its return."""
         return self._peers.is_live(owner) and self._peers.level(owner) >= TellVerdicts.NEW_AT
 
     def _can_look(self) -> bool:
@@ -164,7 +168,7 @@ class Eligibility(FailoverComponent):
         return bool(has_work) and self._being_checked is None and self._has_ike_daemon
 
     def _look(self) -> None:
-        """Judges some clients, or has the driver find out."""
+        """Check a batch of copies, and pass those that need the IKE daemon to the driver."""
         asked: dict[ClientId, ClientState] = {}
         epochs: dict[ClientId, Epoch] = {}
         for client in tuple(islice(self._arrived or self._to_look_at, _LOOKED_AT_AT_ONCE)):
@@ -177,11 +181,11 @@ class Eligibility(FailoverComponent):
             record = self._store.get(client)
             assert record is not None
             state = self._as_ours(record)
-            # Not its gateway's address: a client that moves to another one makes no work for its replicas.
+            # The hash omits the gateway address, so that a client's move causes no recheck on its replicas.
             demands = hash((self._means, state if isinstance(state, str) else demands_of(state)))
             if kept.demands == demands:
                 if self._unchecked.remove(client) or kept.obstacle:
-                    # Its owner may be another one, or another boot.
+                    # Resend the verdict: the owner may now be another gateway or another instance.
                     self._delivery(kept.owner).add(client)
                 continue
             kept.demands = demands
@@ -194,7 +198,7 @@ class Eligibility(FailoverComponent):
             self._outbox.do(CheckClients(clients=tuple(asked.items())))
 
     def _as_ours(self, record: ClientRecord) -> ClientState | str:
-        """The client as it would be served here, or why it could not be."""
+        """The client's state as it would be served here, or the reason why it could not be."""
         ike_sa = record.state.ike_sa
         own = self._advertised_addresses.could_serve(record)
         if own is None:
@@ -220,9 +224,9 @@ class Eligibility(FailoverComponent):
         return with_endpoints(record.state, local=local, remote=ike_sa.remote)
 
     def _conclude(self, client: ClientId, reason: str | None) -> None:
-        """Take the result of a check: an obstacle, an empty text for none, or None if there is no result."""
+        """Record a check's result: a reason for refusal, "" if eligible, or None if there is no result."""
         is_settling = self._settled_ns is not None
-        # While new means settle only a success counts: the IKE daemon may still be loading its connections.
+        # While capabilities settle, only success counts: the IKE daemon may still be loading connections.
         if reason is not None and not (reason and is_settling):
             self._judge(client, reason)
             return

@@ -1,7 +1,7 @@
-"""At the owner: tells when clients cease to be movable, and when they are movable again.
+"""Reports, on the owner, when clients become unprotected and when they are protected again.
 
-A connection that is renamed concerns thousands of clients, and the replicas find out about one after the
-other: what belongs together is one event.
+One cause, such as a renamed connection, can affect thousands of clients, whose verdicts arrive from the
+replicas one by one. Changes are therefore collected, and reported as one event per reason.
 """
 
 from __future__ import annotations
@@ -11,23 +11,23 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId
 
 _CALM_NS = 1_000_000_000
-"""News are told once there were no more for so long."""
+"""Changes are reported once there has been no further change for this long."""
 _GATHER_NS = 10_000_000_000
-"""They wait no longer than that."""
+"""The longest time for which changes are collected."""
 
 
 class EligibilityReports(FailoverComponent):
-    """Watches the replicator's `immovable`."""
+    """Turns changes of the replicator's `immovable` set into events."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._begun_ns: int | None = None
-        """Since when there are news that were not told."""
+        """When the oldest unreported change happened."""
         self._changes = 0
         self._changed_ns = 0
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core."""
+        """At the end of a run of the core, report the collected changes if they are due."""
         immovable = self._replicator.immovable
         if not immovable.has_news:
             self._begun_ns = None
@@ -60,7 +60,7 @@ class EligibilityReports(FailoverComponent):
             self._outbox.report("clients-movable", client=client, count=len(movable))
 
     def _example(self, obstacle: IneligibleReason, clients: list[ClientId]) -> str:
-        """What the gateways say of the first of them."""
+        """The replicas' reasons for refusing the first of these clients."""
         owned = self._replicator.get(clients[0])
         assert owned is not None
         gateways: dict[str, list[str]] = {}

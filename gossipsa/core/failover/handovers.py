@@ -1,22 +1,25 @@
-"""Planned moves: the owner lives, and consents that another gateway takes a client of its over.
+"""The owner's side of a switchover, in which a live owner offers a client to another gateway, the target.
 
-Rule R9. The owner goes on serving until the client has answered the target, and the target sends no ESP
-before that answer. The owner keeps to its own sequence numbers and the target to the lanes that it was
-granted as a replica, so that both may hold the client's SAs at one time and no number is used twice,
-whichever of them dies at whatever moment; nothing has to be taken back when a move fails. The client's answer
-is the commit, as in every takeover. Told of it, the owner owns the client no more and burns its lanes, unless
-it made the key and never used one of them. Its SAs carry what is still sent through it until the target says
-that it serves, or for a moment if it says nothing. Then the owner blocks and deletes them without a DELETE,
-and tells the target the numbers that its kernel had received by then: they close the target's replay windows.
+Rule R9: the owner serves the client until it has answered the target, and the target sends no ESP before that
+answer. The owner keeps to its own sequence numbers, and the target to the lanes that it was granted as a
+replica. Both can therefore have the SAs at once without reusing a number, whenever either of them dies, and a
+failed switchover needs no rollback.
 
-The target calls the client with message IDs that our IKE daemon has left out before. A client that answers
-without moving answers us, and charon gives an IKE_SA up if it hears an answer to its own next request. If the
-target gives up, or falls silent, the client is called back: calls_back.py.
+As in every takeover, the client's answer is the commit point. When the owner learns of it, it gives up
+ownership and burns its lanes, unless it created the key and never used one of them. Its SAs keep forwarding
+until the target reports that it serves the client, or for a short time without such a report. The owner then
+blocks and deletes the SAs without sending a DELETE. It sends the target the last sequence numbers that its
+kernel received, which close the target's replay windows.
 
-A client may rekey at its old gateway between the target's install and its own answer. If word of that
-reaches the target before the answer, the target installs the client anew before it lets anything through
-(core/failover/installing.py). What is not closed: word that comes after the answer, and a rekey of the
-IKE_SA. Such a client is out of step with the target until it gives its IKE_SA up; the latter is reported as
+The target redirects the client with message IDs that our IKE daemon has skipped for this purpose. A client
+that answers without moving sends its response to us, and charon deletes an IKE_SA if it receives a response
+with the message ID of its own next request. If the target gives up or stops responding, the owner reclaims
+the client (reclaim.py).
+
+A client may rekey with the owner after the target has installed it, but before it answers. If the target
+learns of the rekey before the answer, it reinstalls the client before unblocking traffic (installing.py). Two
+races remain: the target learns of the rekey only after the answer, or the IKE_SA itself was rekeyed. Such a
+client is out of sync with the target until it gives up its IKE_SA. The second race is reported as
 `handover-out-of-step`.
 """
 
@@ -36,19 +39,20 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 _MS = 1_000_000
 _OFFER_REPEAT_NS = 1_000 * _MS
 _RECORD_NS = 50 * _MS
-"""A target has a change of the record within that time, mostly."""
+"""The time in which a record update usually reaches the target."""
 _RESERVING_LEVEL = 2
-"""A target of level 1 calls clients with the message IDs that our IKE daemon is about to use."""
+"""A target at protocol level 1 redirects with the message IDs that our IKE daemon is about to use."""
 _TARGET_PATIENCE_NS = 60_000 * _MS
-"""Longer than any redirect of a target lasts, with the default settings."""
+"""How long to wait for the target: longer than any redirect takes with the default settings."""
 _UNOFFERED_NS = 5_000 * _MS
-"""So long a target has to get the record: meanwhile the client takes no request of our IKE daemon."""
+"""How long the target has to acknowledge the record. The client ignores our IKE daemon's requests
+meanwhile."""
 _LEAVING_NS = 2_000 * _MS
-"""Longer than a target takes from the client's answer until it serves."""
+"""How long our SAs stay after the client's answer: longer than the target needs to start serving."""
 
 
 class Handovers(FailoverComponent):
-    """All planned moves away from this gateway: what is done in each of their states."""
+    """Runs the switchovers away from this gateway, and implements the actions of their states."""
 
     def __init__(
         self,
@@ -70,11 +74,11 @@ class Handovers(FailoverComponent):
         self._contexts.attach(self, "handovers")
 
     def __len__(self) -> int:
-        """Clients that are to be moved, or being moved, or not quite gone."""
+        """The number of clients that are queued for a switchover, in one, or still being removed."""
         return self._contexts.moving + len(self._removals)
 
     def may_try(self, client: ClientId, *, now_ns: int) -> bool:
-        """False for a client with which something is being done, or that stayed not long ago."""
+        """True if we own the client, no operation on it is in progress, and no move of it failed recently."""
         case = self._contexts.ours(client)
         if case is None or case.state is not State.OURS:
             return False
@@ -82,7 +86,8 @@ class Handovers(FailoverComponent):
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
-        """Wants an owned client moved, unless that is under way. False if it has yet to be served here."""
+        """Queue a switchover unless one is in progress. Returns False if the client is not served here
+        yet."""
         case = self._contexts.open(client)
         if case.state is State.OURS:
             self._chosen[client] = case
@@ -90,19 +95,20 @@ class Handovers(FailoverComponent):
         return case.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:
-        """Those that have not begun stay. What has begun goes on: only the client can end it."""
+        """Cancel the queued switchovers. Those in progress continue, since the client decides their
+        outcome."""
         for case in tuple(self._chosen.values()):
             self._contexts.fire(case, Event.CANCELLED, now_ns=now_ns)
 
     def gateway_lost(self, name: GatewayName, *, now_ns: int) -> None:
-        """It failed, left, or began anew without what it was doing."""
+        """Abort the switchovers to a gateway that failed, left or restarted."""
         for case in self._contexts.moves():
             if case.handover.target.gateway == name:
                 self._lose_target(case, now_ns)
         self._reclaim.taker_lost(name, now_ns=now_ns)
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
-        """Of a target to our offers; or of a gateway that has called a client which we did not offer."""
+        """Handle a target's answers to our offers, or a gateway's report of a redirect without an offer."""
         for answer in message.answers:
             case = self._contexts.open(answer.client)
             handover = case.in_move
@@ -118,7 +124,7 @@ class Handovers(FailoverComponent):
                 self._reclaim.hear_of_call(case, sender, answer, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: begins what may begin, and sends offers."""
+        """At the end of a run of the core, start queued switchovers while slots are free, and send offers."""
         while self._chosen and self._reclaim.has_room:
             self._contexts.fire(next(iter(self._chosen.values())), Event.SLOT_FREE, now_ns=now_ns)
         for name, offers in self._offers.items():
@@ -148,7 +154,7 @@ class Handovers(FailoverComponent):
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
             known = case.ike_sa.message_id_initiator
             reserved = self._used_message_ids.reserve(case)
-            # Those of an earlier offer may be left still: our IKE daemon is told nothing then.
+            # If IDs reserved for an earlier offer are still unused, the IKE daemon needs no update.
             handover.reserve(reserved, is_applied=case.ike_sa.message_id_initiator == known)
         self._offer(case, now_ns)
 
@@ -157,7 +163,7 @@ class Handovers(FailoverComponent):
         if handover.reserved is not None and not (
             handover.is_reserved and handover.target in case.owned.acknowledged_by()
         ):
-            # It does not know yet which message IDs are left to it.
+            # The target does not know yet which message IDs are reserved for it.
             self._contexts.wait(case, until_ns=now_ns + _RECORD_NS)
             return
         handover.offer(record.epoch)

@@ -14,38 +14,38 @@ from gossipsa.identifiers import IpAddress
 
 _MS = 1_000_000
 HEARING_NS = 1_500 * _MS
-"""A gateway reports within a second; the rest is for the network."""
+"""How long to wait for a gateway's list. It is sent within a second; the rest allows for the network."""
 _HEARING_MAX_NS = 10_000 * _MS
-"""Gateways that come into sight one after the other do not keep our pools shut for longer."""
+"""The longest delay of the first list, even if further gateways keep appearing."""
 _REPEAT_NS = 60_000 * _MS
-"""What the IKE daemon could not do at once it does later: said again, it costs nothing."""
+"""Interval at which an unchanged list is resent, so that the IKE daemon retries failed reservations."""
 
 
 class KeptAddresses:
-    """Tells the IKE daemon."""
+    """Decides when to send the IKE daemon the list of addresses to reserve."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
         self._first_ns: int | None = None
         self._came_ns = 0
-        """When a gateway came into sight last."""
+        """When a gateway last became reachable."""
         self._told: frozenset[IpAddress] | None = None
-        """None until the first word."""
+        """The list as last sent; None before the first."""
         self._told_ns = 0
 
     def gateway_alive(self, *, now_ns: int) -> None:
         self._came_ns = now_ns
 
     def ike_daemon_started(self, own: Iterable[IpAddress]) -> None:
-        """It has forgotten all leases, also those of our own clients, which are yet to be put back."""
+        """Reserve the addresses again, including those of our own clients, which are not restored yet."""
         if self._told is not None:
             self._outbox.do(KeepAddresses(addresses=tuple(self._told.union(own))))
 
     def tell(self, held: frozenset[IpAddress], *, now_ns: int) -> None:
-        """Called about each second, once it is known which clients an earlier boot left here.
+        """Send the list if it is due. Call once a second, after adoption has settled.
 
         Args:
-            held: addresses of our pools that clients of other gateways have.
+            held: addresses from our pools that other gateways' clients use.
         """
         if self._first_ns is None:
             # Clients that we have just released are reported by the gateways that now take them over.

@@ -1,25 +1,26 @@
-"""An IKE daemon may not be in step with a client that has, or had, another gateway too.
+"""Resynchronises IKE message IDs between the IKE daemon and a client after a failover or restart.
 
-Each side takes the other one's requests in the order of their message IDs (RFC 7296 section 2.2).
+Each side accepts the other's requests only in the order of their message IDs (RFC 7296 section 2.2). This is
+the problem that RFC 6311 addresses, and it takes three forms:
 
-- The client may be behind. An IKE daemon that is started anew goes on above all that the former one asked. A
-  client that was out of reach when that asked its last question waits for it still, and the new one gives it
-  up in the end. So whoever does not answer the first request after a restart is sent one of ours under the
-  message ID of the lost one. A client that is found without its record may lack several: an earlier boot of
-  ours had the IKE daemon leave them out. If it speaks to us and does not answer even then, it has taken
-  requests of another gateway that found it too: the IKE daemon goes on above those. And a record lacks the
-  last ones that were left out if that boot died before its replicas heard of them.
-- The client may repeat its last request. A gateway that has answered it, and told its replicas so, may die
-  before the answer arrives. The taker's IKE daemon neither has that answer nor waits for the request, which
-  would come until the client gives up: it has to take it once more.
-- The client may be ahead. A gateway that dies after it has answered a client, and before it has told its
-  replicas, leaves a record whose message ID lies behind. Or another gateway answers it at any time: one that
-  had the client for a moment, or stood still and finds a request that waited for it. The IKE daemon ignores
-  all that the client asks from then on, its rekeys too, until the client gives the gateway up. But a client
-  whose window is one request sends the next one only when it has had an answer to that before (RFC 7296
-  section 2.3): an authentic request says itself what to expect. The IKE daemon may have answered such a
-  request, and its word be on the way to us: it gets a moment. Nor is it told anything while it waits for an
-  answer of the client: charon would ask anew under the same message ID, and take the old answer for the new
+- The client is behind. A restarted IKE daemon continues above all requests of its predecessor. A client that
+  missed the last of those still expects it and ignores later ones, until the IKE daemon gives the client up.
+  So if a client does not answer the first request after a restart, gossipsa sends a request of its own with
+  the lost message ID. A client found without a record may have missed several IDs, which a previous instance
+  made the IKE daemon skip. If that client sends to us but still does not answer, it has accepted requests
+  from another gateway that also found it, and the IKE daemon must skip those IDs. A record also lacks the
+  last skipped IDs if the previous instance died before replicating them.
+- The client retransmits its last request. The former owner answered the request and updated the replicas, but
+  died before the response arrived. The new owner's IKE daemon has no cached response and does not expect the
+  request, so the client would retransmit until it gives up. The IKE daemon is told to accept the request
+  again.
+- The client is ahead. The former owner died after answering the client, but before updating the replicas. Or
+  another gateway answered: one that served the client briefly, or that found a queued request after a stall.
+  The IKE daemon then ignores all requests of the client, including rekeys, until the client gives up. But
+  with a window size of one, a client sends a request only after the previous one was answered (RFC 7296
+  section 2.3), so an authentic request shows which ID to expect. The correction is delayed briefly, in case
+  the IKE daemon did answer and its report is in flight. It is also delayed while the IKE daemon awaits a
+  response: charon would send a new request with the same message ID, and mistake the old response for the new
   one.
 """
 
@@ -43,35 +44,37 @@ from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import IkeSa
 
 _ANSWER_NS = 1_000_000_000
-"""A client in reach answers within that time."""
+"""A reachable client answers within this time."""
 _REKEY_OF_ALL_NS = 3_000_000_000
-"""The same when the IKE daemon rekeys all its clients at once."""
+"""A reachable client answers within this time even while the IKE daemon rekeys all its clients."""
 _ASKING_NS = 200_000_000
-"""The IKE daemon tells within that time what it asks a client, and what it has answered."""
+"""The IKE daemon reports its requests and responses to us within this time."""
 
 
 class MessageIdSync(FailoverComponent):
-    """Brings owned clients and IKE daemon into step: see `IkeWindow`."""
+    """Keeps the message IDs of our clients and the IKE daemon in sync. The state is in `IkeWindow`."""
 
     def __init__(self, shared: FailoverDependencies, *, used_message_ids: UsedMessageIds) -> None:
         super().__init__(shared)
         self._used_message_ids = used_message_ids
         self._ignored: list[ClientContext] = []
-        """Those of which the IKE daemon is to be told at the end of this run."""
+        """Clients with an ignored request, to be corrected at the end of this run of the core."""
         self._deadlines.on(Due.UNANSWERED, self._make_up_for_lost)
         self._deadlines.on(Due.IGNORED, lambda case, _: self._ignored.append(case))
 
-    # What the IKE daemon does
+    # Reports from the IKE daemon
 
     def restoring(self, case: ClientContext, ike_sa: IkeSa) -> None:
-        """The IKE daemon, started anew, is given a client. What the one before it asked last may be lost."""
+        """Track a client being restored in a restarted IKE daemon, whose last request may have been lost."""
         # mark: last-request-may-be-missed
         if ike_sa.message_id_initiator:
             case.track_window(IkeWindow(ike_sa=ike_sa.spis, first_asked=ike_sa.message_id_initiator))
 
     def found(self, case: ClientContext, *, now_ns: int) -> None:
-        """The IKE daemon tells of a client that is new to us. One without CHILD_SAs that we could know was
-        there before us, and is asked to rekey them."""
+        """Track a newly reported client if its CHILD_SAs are unknown.
+
+        Such a client predates this instance, and the IKE daemon has sent it a request to rekey them.
+        """
         ike_sa = case.ike_sa
         if case.record.state.is_bare and ike_sa.message_id_initiator:
             asked = ike_sa.message_id_initiator - 1
@@ -79,7 +82,7 @@ class MessageIdSync(FailoverComponent):
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _REKEY_OF_ALL_NS)
 
     def has(self, case: ClientContext) -> None:
-        """The IKE daemon has a client from its record."""
+        """Start tracking the window of a client that the IKE daemon has imported from its record."""
         ike_sa, before = case.ike_sa, case.window
         is_found = before is not None and before.is_found
         case.track_window(
@@ -97,10 +100,10 @@ class MessageIdSync(FailoverComponent):
             self._ask_again(case)
 
     def asks(self, case: ClientContext, *, now_ns: int) -> None:
-        """The IKE daemon is about to ask a client something, and will tell us later."""
+        """Note that the IKE daemon is about to send the client a request, which it will report later."""
         window = case.window
         if window is None and expected_when_found(case) is not None:
-            # An earlier boot may have known of a request that the client has missed.
+            # The previous instance may have known of a request that the client missed.
             window = _begin(case, now_ns)
             # mark: unanswered-request-recovered
             window.await_answer_to(case.ike_sa.message_id_initiator or None)
@@ -108,7 +111,7 @@ class MessageIdSync(FailoverComponent):
             window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
 
     def changed(self, case: ClientContext, *, now_ns: int) -> None:
-        """The IKE daemon tells of a client: perhaps that it has asked it something."""
+        """Handle the IKE daemon's update of a client, which may show that it has sent a request."""
         if case.installed.found_asking is not None:
             _doubt_left_out(case, case.installed.found_asking, now_ns)
         window = case.window
@@ -128,12 +131,15 @@ class MessageIdSync(FailoverComponent):
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
 
     def _ask_again(self, case: ClientContext) -> None:
-        """Told a message ID, the IKE daemon put off what it was asking until it has something else to ask."""
+        """Repeat the rekeys that the IKE daemon postponed when its message IDs were changed.
+
+        It would otherwise resume them only with its next request.
+        """
         if case.is_contested:
             return
         client, state = case.client, case.record.state
         if state.is_bare:
-            # It was found without a record: we learn of its CHILD_SAs by the rekeys that were put off.
+            # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
             self._outbox.do(RekeyUnknownChildren(client=client))
         if refuses_child_rekeys(state.ike_sa):
@@ -141,10 +147,10 @@ class MessageIdSync(FailoverComponent):
         for outbound_spi in self._replicator.keys_to_replace(case.record):
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 
-    # What the client says
+    # Messages from the client
 
     def hear(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
-        """An IKE message of it arrived."""
+        """Check an IKE message from the client for signs that the message IDs are out of sync."""
         ike_sa, window = case.ike_sa, case.window
         if header.is_response:
             if window and header.message_id >= window.first_unanswered and is_authentic(data, ike_sa):
@@ -163,7 +169,7 @@ class MessageIdSync(FailoverComponent):
     def hear_from(
         self, case: ClientContext, header: Header, data: bytes, source: Endpoint, *, now_ns: int
     ) -> None:
-        """It is where its requests come from (RFC 7296 section 2.23)."""
+        """Update the client's address to the source of a recent authentic request (RFC 7296 section 2.23)."""
         if source != case.remote and is_recent_request(header, data, case.ike_sa):
             # mark: client-heard-at-new-address
             case.note_heard_at(source)
@@ -176,10 +182,10 @@ class MessageIdSync(FailoverComponent):
             self._deadlines.cancel(Due.UNANSWERED, case)
         if message_id >= window.answered:
             window.note_answer(message_id)
-            # It may have asked something more at once.
+            # The IKE daemon may send its next request immediately.
             window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
 
-    # What is done about it
+    # Corrections
 
     def _make_up_for_lost(self, case: ClientContext, now_ns: int) -> None:
         window = case.window
@@ -187,7 +193,7 @@ class MessageIdSync(FailoverComponent):
             return
         # mark: found-client-contested
         if (window.is_found and case.is_contested) or (window.left_out is not None and case.in_move):
-            # It would come back for what we send, from a gateway that serves it, or is about to.
+            # Our request would draw the client back from a gateway that serves it, or is about to.
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
             return
         if window.is_found:
@@ -200,7 +206,7 @@ class MessageIdSync(FailoverComponent):
         elif case.behind is None:
             lost = range(window.left_out, window.first_asked)
         else:
-            # They are among what it is being sent.
+            # The skipped IDs are already among the outstanding requests.
             return
         window.stop_doubting()
         if lost:
@@ -208,8 +214,10 @@ class MessageIdSync(FailoverComponent):
             self._used_message_ids.fill(case, lost, is_first_known=True, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
-        """Tells the IKE daemon what it does not expect. Comes last in a run of the core, as we have to know
-        what the IKE daemon is about to ask."""
+        """Tell the IKE daemon to expect the requests that it has ignored.
+
+        Call last in a run of the core, when it is known which requests the IKE daemon is about to send.
+        """
         ignored, self._ignored = self._ignored, []
         for case in ignored:
             client, window = case.client, case.window
@@ -227,7 +235,7 @@ class MessageIdSync(FailoverComponent):
 
 
 def _begin(case: ClientContext, now_ns: int) -> IkeWindow:
-    """Of a client that was in step so far, and answers in a moment if the IKE daemon is asking it."""
+    """Start tracking a client that was in sync so far, allowing time for a pending request's response."""
     window = IkeWindow(
         ike_sa=case.ike_sa.spis,
         answered=case.ike_sa.message_id_initiator,
@@ -239,8 +247,11 @@ def _begin(case: ClientContext, now_ns: int) -> IkeWindow:
 
 
 def _doubt_left_out(case: ClientContext, by_record: SentRequest, now_ns: int) -> None:
-    """An IKE daemon that is ahead of an adopted record has asked the client something, or left message IDs
-    out for a move. Then it has asked one more at most, which cannot be answered."""
+    """Detect message IDs that the previous instance reserved for a switchover, but did not replicate.
+
+    An IKE daemon that is ahead of an adopted record has either sent requests or skipped reserved IDs. After
+    skipping, it can have sent at most one request, because the client cannot answer it.
+    """
     ahead = case.ike_sa.message_id_initiator - by_record.message_id
     is_same = case.ike_sa.spis == by_record.spis
     if ahead or not is_same:
@@ -253,14 +264,16 @@ def _doubt_left_out(case: ClientContext, by_record: SentRequest, now_ns: int) ->
 
 
 def _may_be_answered(case: ClientContext) -> bool:
-    """True if the IKE daemon waits for an answer that can come. It asks a client that has roamed where that
-    is no more, until it takes the client's own requests."""
+    """True if the IKE daemon awaits a response that can still arrive.
+
+    It keeps sending to a roamed client's old address until it accepts one of the client's requests.
+    """
     return case.is_asked and case.remote == case.ike_sa.remote
 
 
 def _is_ignored(case: ClientContext, message_id: int) -> bool:
-    """True for a request that the IKE daemon does not take, and has no answer to."""
+    """True for a request that the IKE daemon neither accepts nor has a cached response for."""
     expected, window = case.ike_sa.message_id_responder, case.window
     by_record = window.expected if window is not None else expected_when_found(case)
-    # The last one before it, if the answer was lost with the gateway that gave it.
+    # The previous request also counts if its cached response was lost with the former owner.
     return message_id > expected or (message_id == expected - 1 and by_record == expected)

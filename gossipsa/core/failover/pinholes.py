@@ -1,11 +1,12 @@
-"""Where clients can be called besides the address that their records name: they knocked from there.
+"""Tracks the NAT pinholes through which other gateways' clients can be redirected.
 
-A knock adds an address, and replaces none. It is noted only for a client whose copy is here, and ends a
-minute after the last one. Of a client with as many as it may have, a further one is refused, so that nobody
-drives out the true one by inventing others. Who is called, answers under the client's keys or not at all: a
-false knock moves nobody.
+A client agent sends keepalives to its client's standbys. A standby notes the source of each as an additional
+endpoint for the redirect, but only if it has the client's copy, and only for about a minute. Keepalives are
+not authenticated. Endpoints beyond the limit are therefore refused, so that forged keepalives cannot displace
+a genuine one. A forged keepalive cannot move a client, because only a response under the client's keys
+confirms a redirect.
 
-Clients of our own are told who would take them over.
+The owner answers a keepalive with the addresses of the standbys.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 
 DOORS_MAX = 4
-"""Of one client."""
+"""Pinholes per client."""
 OPEN_NS = 65_000_000_000
-"""After a knock: clients knock every 20 s, and two in a row may get lost."""
+"""Lifetime of a pinhole after a keepalive. Agents send one every 20 s, and two in a row may be lost."""
 
 _ASKING_NS = 200_000_000_000
-"""After a question: helpers ask every minute."""
+"""How long an agent counts as running after it asked for the standbys, which it does every minute."""
 
 
 class PinholeKeepaliveReceived(Input, frozen=True):
-    """A client's helper keeps a way open from a gateway, or asks from which ones it should."""
+    """A client agent keeps a pinhole open to this standby, or asks this owner for its standbys."""
 
     source: Endpoint
     destination: Endpoint
@@ -40,10 +41,10 @@ class PinholeKeepaliveReceived(Input, frozen=True):
 
 
 class NatPinholes:
-    """The doors of all clients whose copies are here.
+    """The pinholes of all clients whose copies are on this gateway.
 
     Args:
-        takers: from which addresses an own client would be called if we died.
+        takers: returns the addresses from which standbys would redirect one of our own clients.
     """
 
     def __init__(
@@ -59,16 +60,16 @@ class NatPinholes:
         self._takers = takers
         self._outbox = outbox
         self._pinholes: OrderedDict[ClientId, dict[Endpoint, int]] = OrderedDict()
-        """When each was last knocked from. Who knocked last is last."""
+        """The time of each pinhole's last keepalive. Clients are ordered by their latest, oldest first."""
         self._own: OrderedDict[ClientId, int] = OrderedDict()
-        """Own clients whose helpers run, and when they last asked; the last one is last."""
+        """Our own clients that run an agent, with the time of its last query, oldest first."""
 
     def __len__(self) -> int:
-        """Clients that have any."""
+        """The number of clients with a pinhole."""
         return len(self._pinholes)
 
     def is_kept_open(self, client: ClientId) -> bool:
-        """True for an own client beside which a helper runs: whoever takes it over can reach it."""
+        """True if one of our own clients runs an agent, so that its standbys can reach it."""
         return client in self._own
 
     def has_any(self, client: ClientId) -> bool:
@@ -76,18 +77,21 @@ class NatPinholes:
         return client in self._pinholes
 
     def of(self, client: ClientId, *, now_ns: int) -> tuple[Endpoint, ...]:
-        """Those that are open, the oldest first."""
+        """The client's open pinholes, oldest first."""
         known = self._pinholes.get(client, {})
         return tuple(door for door, knocked_ns in known.items() if now_ns < knocked_ns + OPEN_NS)
 
     def seen_at(self, client: ClientId, known: Endpoint, *, now_ns: int) -> Endpoint:
-        """Where we are likely to hear a client: many NATs give it another port towards every gateway, and few
-        another address. Who knocks in its name from behind the same NAT changes nothing."""
+        """The endpoint from which the client's packets will probably reach us.
+
+        Many NATs use a different port for each destination, but few a different address. If there are several
+        pinholes at the known address, one may be forged from behind the same NAT, so `known` is returned.
+        """
         beside = [door for door in self.of(client, now_ns=now_ns) if door.address == known.address]
         return beside[0] if len(beside) == 1 else known
 
     def hear(self, event: PinholeKeepaliveReceived, *, now_ns: int) -> ClientId | None:
-        """Returns the client if it can be reached at one more address since a moment."""
+        """Handle a keepalive. Returns the client if the keepalive opened a new pinhole."""
         record = self._store.of_ike_sa(event.knock.spis)
         if record is None:
             self._answer(event, now_ns)
@@ -101,7 +105,7 @@ class NatPinholes:
         return record.client if is_new else None
 
     def forget_closed(self, *, now_ns: int) -> None:
-        """Called about each second."""
+        """Expire pinholes and silent agents. Call once a second."""
         while self._pinholes:
             client, doors = next(iter(self._pinholes.items()))
             if now_ns < max(doors.values()) + OPEN_NS:

@@ -1,7 +1,7 @@
-"""Which clients are moved by plan.
+"""Selects the clients for switchovers: for a drain, for failback, and on an operator's request.
 
-All of a gateway that is being drained, those whose home is back, and single ones because somebody wishes it.
-An operator rehearses a takeover with that; then the gateway that gave the client away wants it back.
+An operator can move a single client to rehearse a takeover. The gateway that gave the client away then asks
+for it back.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ _SEARCH_STEP_NS = 100 * _MS
 _SEARCHED_AT_ONCE = 256
 _SHARING = 6
 LOOKED_AT_AT_ONCE = 1_024
-"""Some 3 ms of work: of very many clients, those that cannot be moved now are looked at again and again."""
+"""Clients examined per drain step: about 3 ms of work. Those that cannot move yet are examined repeatedly."""
 
 
 _WISH_INTERVAL_NS = 200 * _MS
 _WISH_PATIENCE_NS = 20_000 * _MS
-"""So long a gateway may take to get a copy."""
+"""How long a requested move is retried, which gives the target time to get a copy."""
 _WISHES_MAX = 64
 
 
 class MoveClient(Input, frozen=True):
-    """An own client is to go to another gateway."""
+    """A request to move one of our clients to another gateway."""
 
     client: ClientId
     to: GatewayName | None = None
-    """None: to the one that would take it over."""
+    """None selects the client's first standby."""
 
 
 class PlannedMoves(FailoverComponent):
-    """Begins handovers, a few at a time, as long as there is reason to."""
+    """Starts switchovers, a few at a time, for drains, failback and requested moves."""
 
     def __init__(self, shared: FailoverDependencies, *, handovers: Handovers) -> None:
         super().__init__(shared)
@@ -50,17 +50,17 @@ class PlannedMoves(FailoverComponent):
         self._is_draining = False
         self._is_empty = False
         self._looked_at = 0
-        """How many of our clients a drain has looked at since it last began with the first one."""
+        """The drain's position in the list of our clients."""
         self._back_since_ns: dict[GatewayName, int] = {}
         self._returning: deque[ClientId] = deque()
         self._unsearched: deque[ClientId] = deque()
         self._due_ns: int | None = None
         self._wishes: dict[ClientId, tuple[GatewayName | None, int]] = {}
-        """Where to, and until when it is tried."""
+        """Requested moves: the target, and the deadline for retries."""
         self._wishes_due_ns = 0
 
     def drain(self, *, draining: bool, now_ns: int) -> None:
-        """Empties this gateway from now on, or no longer."""
+        """Start or stop draining this gateway."""
         self._is_draining = draining
         self._is_empty = False
         self._returning.clear()
@@ -70,7 +70,7 @@ class PlannedMoves(FailoverComponent):
             self._replicator.dismiss_guests()
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
-        """It came, came back, or was thought dead: its stability counts from here."""
+        """Restart the time for which a gateway must be healthy before clients fail back to it."""
         self._back_since_ns[name] = now_ns
         if self._settings.return_after_ns and self._due_ns is None:
             self._due_ns = now_ns
@@ -79,7 +79,7 @@ class PlannedMoves(FailoverComponent):
         self._back_since_ns.pop(name, None)
 
     def wish(self, event: MoveClient, *, now_ns: int) -> None:
-        """Nothing happens if the client is not ours, or there are too many wishes."""
+        """Queue a requested move. Ignored if we do not own the client, or too many moves are queued."""
         if event.client in self._replicator and len(self._wishes) < _WISHES_MAX:
             self._wishes[event.client] = (event.to, now_ns + _WISH_PATIENCE_NS)
             self._wishes_due_ns = now_ns
@@ -105,14 +105,14 @@ class PlannedMoves(FailoverComponent):
                 self._outbox.report("drained")
             self._is_empty = True
             return
-        # Clients may still connect: whoever sends them here is to be told by the operator.
+        # New clients can still connect, until the operator stops directing them here.
         self._is_empty = False
         room = 2 * self._settings.moves_at_once_max - len(self._handovers)
         first = self._looked_at if self._looked_at < len(self._replicator) else 0
         self._looked_at = first + LOOKED_AT_AT_ONCE
         for owned in islice(self._replicator.owned(), first, self._looked_at):
             if room <= 0:
-                # The others are next.
+                # No slot is free: resume with this batch next time.
                 self._looked_at = first
                 break
             client = owned.record.client
@@ -124,12 +124,12 @@ class PlannedMoves(FailoverComponent):
                     self._handovers.begin(client, target, now_ns=now_ns)
                     room -= 1
                 elif not self._replicator.keeps_copies:
-                    # There is one for as long as it takes to move the client.
+                    # In a mesh without copies, create a temporary replica for the switchover.
                     self._invite_one(client)
                     room -= 1
 
     def _invite_one(self, client: ClientId) -> None:
-        """One of the nearest gateways: they share the clients."""
+        """Make one of the nearest gateways a replica of the client, spreading clients among them."""
         holders = [self._peers.holder(name) for name in self._peers.live() if name != self._me.gateway]
         fit = [holder for holder in holders if holder is not None and self._is_fit(holder)]
         nearest = sorted(fit, key=lambda holder: self._peers.round_trip_ns(holder.gateway))[:_SHARING]
@@ -137,7 +137,7 @@ class PlannedMoves(FailoverComponent):
             self._replicator.invite(client, nearest[client[0] % len(nearest)])
 
     def _next_taker(self, owned: OwnedRecord) -> GatewayInstance | None:
-        """The replica that would take over first if we died, of those that could with what they have."""
+        """The first replica whose current copy would let it take the client over."""
         takers = owned.takers()
         return next(
             (holder for holder in owned.record.replicas if holder in takers and self._is_fit(holder)), None
@@ -147,7 +147,7 @@ class PlannedMoves(FailoverComponent):
         return self._peers.takes_clients(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
     def _return(self, now_ns: int) -> None:
-        """One client, if there is one whose home is well."""
+        """Fail back one client whose home gateway is healthy, if there is one."""
         if not self._returning:
             self._search(now_ns)
         if not self._returning:
@@ -163,7 +163,7 @@ class PlannedMoves(FailoverComponent):
             self._returning.append(client)
 
     def _search(self, now_ns: int) -> None:
-        """Looks at the next few of those that are away."""
+        """Search the next batch of clients from other home gateways for failback candidates."""
         if not self._unsearched:
             self._unsearched.extend(record.client for record in self._replicator.away())
         for _ in range(min(_SEARCHED_AT_ONCE, len(self._unsearched))):
@@ -174,8 +174,11 @@ class PlannedMoves(FailoverComponent):
                 self._returning.append(client)
 
     def _home_of(self, record: ClientRecord, now_ns: int) -> GatewayInstance | None:
-        """The client's home, if that is another gateway and has been well for long enough, and the client
-        does not return with its address."""
+        """The home gateway to fail the client back to.
+
+        None if this gateway is the home, the home has not been healthy for long enough, or the client will
+        return with its service address.
+        """
         name = record.home
         since_ns = self._back_since_ns.get(name)
         if (
@@ -199,11 +202,11 @@ class PlannedMoves(FailoverComponent):
             del self._wishes[client]
 
     def _move(self, owned: OwnedRecord, to: GatewayInstance, now_ns: int) -> bool:
-        """Begins with a client. False if the other gateway is to get a copy first, or refuses the client."""
+        """Start a switchover. Returns False if the target needs a copy first, or refuses the client."""
         client = owned.record.client
         if to in owned.takers():
             return self._handovers.begin(client, to, now_ns=now_ns)
         if to not in owned.refusals:
-            # As a replica more.
+            # Add the target as an extra replica.
             self._replicator.invite(client, to)
         return False

@@ -1,15 +1,15 @@
-"""A client of ours may have obeyed a gateway that does not serve it: it is told to stay where we are.
+"""Reclaims clients that may have followed a redirect from a gateway that does not serve them.
 
-A target that gives up, or falls silent, may have moved the client though it heard no answer. So the owner
-calls it back, goes above the target's epoch when the client answers, and above its numbers, which the
-client's replay window may have reached. Before it says so, our own IKE daemon is put above the message IDs of
-what is sent (`message_ids`). A target that holds the client after all, cut off from us, meets the rules of
-conflict (core/failover/conflict.py) like any other.
+A switchover's target that gives up or stops responding may have moved the client without receiving its
+answer. The owner therefore redirects the client to itself. When the client answers, the owner continues above
+the target's epoch, and above the target's sequence numbers, which may have advanced the client's replay
+window. Before the redirect is sent, our IKE daemon skips its message IDs (used_message_ids.py). If the target
+does serve the client and is only cut off from us, the usual conflict rules apply (conflict.py).
 
-The same is true of a taker that took us for dead. It says at once when it has called a client whose owner
-turns out to be alive, and again how that ended: until then it may take the client, and nothing needs to be
-done. If it leaves the client to us, or dies before it says anything, the client is called back. But there may
-be many such clients, and who is heard need not be told.
+The same can happen when a standby wrongly declares us dead. As soon as it learns that we are alive, it
+reports that it has redirected the client, and later it reports the outcome. Until then it may still take the
+client over, and we do nothing. If it gives the client up, or dies before reporting, we reclaim the client.
+Because there may be many such clients, those whose packets still reach us are skipped.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _UNTAKEN_MAX = 8
-"""A client that has yet to take more requests is called by no further ones."""
+"""A client with this many outstanding requests is reclaimed with those, without new message IDs."""
 _ACTIVATION_NS = 50_000_000
-"""Until we look again whether a client that has just answered us is served."""
+"""Delay before checking again whether a client that has just answered us is being served."""
 
 
 class Reclaim(FailoverComponent):
-    """Who is called back and when, and how every move ends by which the client stays."""
+    """Schedules and sends reclaims, and finishes every switchover after which the client stays here."""
 
     def __init__(
         self,
@@ -51,21 +51,21 @@ class Reclaim(FailoverComponent):
         self._used_message_ids = used_message_ids
         self._ceilings = ceilings
         self._due: dict[ClientId, ClientContext] = {}
-        """Those whose time has come, and that wait for room."""
+        """Clients whose reclaim is due and waiting for a free slot."""
         self._deadlines.on(Due.CALL_BACK, lambda case, _: self._hurry(case))
         self._contexts.attach(self, "reclaims")
 
     @property
     def has_room(self) -> bool:
-        """True if one more client may be moved, or called back."""
+        """True if another switchover or reclaim may start."""
         return self._contexts.moving - self._contexts.counts[State.CHOSEN] < self._settings.moves_at_once_max
 
-    # Who is called back
+    # Deciding which clients to reclaim
 
     def hear_of_call(
         self, case: ClientContext, sender: GatewayInstance, answer: OfferAnswer, *, now_ns: int
     ) -> None:
-        """Word of a gateway that takes over, or took over, a client which we did not offer."""
+        """Handle a gateway's report about its redirect of a client that we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
             case.note_open_call(ForeignRedirect(sender, answer.next_message_id))
         elif answer.outcome is OfferOutcome.GAVE_UP:
@@ -87,7 +87,7 @@ class Reclaim(FailoverComponent):
         was_told: bool = True,
         now_ns: int,
     ) -> None:
-        """A client may have obeyed a gateway that does not serve it: see `ForeignRedirect`."""
+        """Schedule a reclaim of a client that another gateway gave up. See `ForeignRedirect`."""
         case = self._contexts.open(client)
         self._end_call(case, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told))
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
@@ -96,7 +96,7 @@ class Reclaim(FailoverComponent):
             self._hurry(case)
 
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
-        """It failed, left, or began anew: it will never say how its calls ended."""
+        """End the redirects of a gateway that failed, left or restarted, and will never report them."""
         for case in self._contexts:
             call = case.open_call
             # mark: redirecting-gateway-lost
@@ -104,8 +104,10 @@ class Reclaim(FailoverComponent):
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
 
     def gateway_restarted(self, gateway: GatewayInstance, *, now_ns: int) -> None:
-        """Its earlier boot may have called back clients that were taken from it, and died before anybody
-        heard of that. Those are called that leave our IKE daemon without an answer."""
+        """Reclaim the clients taken from a restarted gateway that do not answer our IKE daemon.
+
+        Its previous instance may have reclaimed them, and died before reporting that.
+        """
         self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
 
     def _call_if_asked(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
@@ -115,20 +117,20 @@ class Reclaim(FailoverComponent):
             self.left_to_us(client, former, now_ns=now_ns)
 
     def ask(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
-        """An owned client connected to another gateway too, and is silent: it stays if it answers us."""
+        """Redirect a silent client that has also connected to a rival. The client stays if it answers us."""
         handover = case.in_move
         if handover is None:
             asking = ClientHandover(rival.holder, rival=rival, is_called=False)
             self._contexts.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
         else:
-            # It is asked already, or will be if the target does not take it.
+            # A reclaim is already in progress, or follows if the target does not take the client.
             handover.meet(rival)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return now_ns if self._due and self.has_room else None
 
     def tick(self, *, now_ns: int) -> None:
-        """Calls back whoever is not heard: it may have gone to the taker that called it."""
+        """Start the due reclaims, except for clients that are evidently still here."""
         while self._due and self.has_room:
             case = self._due.pop(next(iter(self._due)))
             if case.state is State.ACTIVATING:
@@ -140,7 +142,7 @@ class Reclaim(FailoverComponent):
                 continue
             # mark: reclaim-waits-for-conflict
             if case.state is not State.OURS or case.is_contested:
-                # Its word decides between us and a rival that has it, and may hear it.
+                # Postpone: the client's packets must first decide between us and a rival that has it too.
                 self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
@@ -148,20 +150,20 @@ class Reclaim(FailoverComponent):
             self._contexts.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
 
     def _end_call(self, case: ClientContext, call: ForeignRedirect) -> None:
-        """The taker left the client to us. Of each taker the first word counts."""
+        """Note that another gateway's redirect has ended, and schedule the reclaim. Repeats are ignored."""
         known = case.ended_call
         case.note_open_call(None)
         if known is None or (call.was_told and not known.was_told):
             case.note_ended_call(call)
             self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
         elif call.was_told and call.taker != known.taker:
-            # That the client was heard since the first call says nothing of this one.
+            # Packets received since the first gateway's redirect prove nothing about this later one.
             # mark: second-redirect-raises-message-id
             next_message_id = max(call.next_message_id, known.next_message_id)
             case.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
         # mark: redirect-confirmed-later
         elif known.was_told and not call.was_told:
-            # It was told to come, and is heard elsewhere: there is nothing to wait for.
+            # The client was redirected and is now sending to another gateway, so do not wait.
             self._hurry(case)
 
     def _hurry(self, case: ClientContext) -> None:
@@ -169,17 +171,17 @@ class Reclaim(FailoverComponent):
         self._due[case.client] = case
 
     def _is_here(self, case: ClientContext, call: ForeignRedirect) -> bool:
-        """True if we have called the client since, and it is here or out of reach; or have heard it."""
+        """True if we have sent the client a reclaim since the other redirect, or received its packets."""
         if case.whereabouts.called_ns > call.ended_ns:
             return True
         since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
         return case.whereabouts.is_heard_since(since_ns) and not self._is_heard_anyway(case)
 
     def _is_heard_anyway(self, case: ClientContext) -> bool:
-        """At an address that moves a client is heard here whomever it obeyed: to listen tells nothing."""
+        """True for a client of a service address, whose packets arrive here whichever redirect it took."""
         return self._advertised_addresses.is_service_address(case.ike_sa.local.address)
 
-    # The call
+    # Sending the reclaim
 
     def _recall(self, case: ClientContext, now_ns: int) -> None:
         handover, state = case.handover, case.record.state
@@ -192,22 +194,22 @@ class Reclaim(FailoverComponent):
             )
         # mark: reclaim-after-ike-rekey
         if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
-            # The client has rekeyed since: nothing was left out on this IKE_SA.
+            # The IKE_SA has been rekeyed, and no message IDs are reserved on the new one.
             handover.drop_reservation()
         # mark: old-ike-sa-message-id-ignored
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
-            # The other gateway may speak of the IKE_SA before this one.
+            # The other gateway's message ID may refer to the previous IKE_SA.
             handover.note_next_message_id(0)
         message_ids = _expected_by(case, now_ns)
         end = max(message_ids) + 2
         earlier = handover.reserved or self._used_message_ids.resume(case)
         if earlier is not None:
-            # Above those our IKE daemon has gone on, the client perhaps has not.
+            # Our IKE daemon has skipped the earlier redirect's IDs, but the client may still expect them.
             left = [each for each in earlier.message_ids_left() if each >= handover.next_message_id]
             if len(left) >= _UNTAKEN_MAX:
                 message_ids, end = left, earlier.end_message_id
             else:
-                # What our IKE daemon has asked above those, the client cannot have taken.
+                # The client cannot have accepted any request that our IKE daemon sent above those IDs.
                 # mark: reclaim-covers-outstanding-requests
                 asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
                 message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
@@ -217,7 +219,7 @@ class Reclaim(FailoverComponent):
         if handover.redirect is None:
             self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
-        # At once above all that may be tried: what our IKE daemon asks meanwhile must not be among it.
+        # Skip all IDs that may be tried now, so that our IKE daemon does not use one of them meanwhile.
         handover.redirect.lead_to(end)
         self._send_redirect(case, now_ns)
 
@@ -232,12 +234,12 @@ class Reclaim(FailoverComponent):
             return
         requests, wait_ns = sending
         handover.queue_sending(requests)
-        # Otherwise `activated` follows in any case.
+        # If the IKE daemon must skip IDs first, `activated` sends the requests.
         if not self._used_message_ids.skip(case, handover.redirect):
             self._send_unsent(case, until_ns=now_ns + wait_ns)
 
     def _asked_max(self, handover: ClientHandover) -> int:
-        """How often a client is asked that may be a rival's: one of two gateways gives up first."""
+        """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
 
     def _send_unsent(self, case: ClientContext, *, until_ns: int) -> None:
@@ -248,7 +250,8 @@ class Reclaim(FailoverComponent):
         self._contexts.wait(case, until_ns=until_ns)
 
     def activated(self, client: ClientId, *, now_ns: int) -> None:
-        """Our IKE daemon has heard, or never will, which message ID is the next one."""
+        """Send the waiting requests, now that our IKE daemon has skipped their message IDs or has failed
+        to."""
         case = self._contexts.ours(client)
         if case is not None and case.in_move is not None:
             case.handover.reservation_applied()
@@ -256,21 +259,21 @@ class Reclaim(FailoverComponent):
                 self._send_unsent(case, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
 
     def call_now(self, case: ClientContext, *, now_ns: int) -> None:
-        """What is sent to a client reaches it, and its answer us, since a moment."""
+        """Send the reclaim immediately, because the path to the client has just opened."""
         if case.state is State.RECALLING and case.handover.unsent is None:
             self._send_redirect(case, now_ns)
 
     def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
-        """Perhaps the answer of a client that was told to stay."""
+        """Check whether an IKE message is the client's answer to a reclaim."""
         if case.state is State.RECALLING and case.handover.redirect and case.handover.redirect.hear(data):
             self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
 
-    # The end
+    # Finishing
 
     def _keep(self, case: ClientContext, now_ns: int) -> None:
         handover, cause = case.handover, case.cause
         redirect, rival = handover.redirect, handover.rival
-        # One that began anew has lost the client too, and one that is cut off may have left it to us.
+        # A rival that restarted has lost the client too, and one that is cut off may have given it up.
         name = handover.other.gateway
         is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)
         if rival is not None and cause is Event.UNANSWERED and is_there:
@@ -281,41 +284,41 @@ class Reclaim(FailoverComponent):
         if redirect is not None:
             # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
-                # Else it was not looked for under the message IDs that another gateway's call leaves.
+                # Otherwise we have not tried the message IDs that follow another gateway's redirect.
                 case.whereabouts.reclaimed(now_ns)
             if cause is Event.ANSWERED:
-                # The target may have taken the client, and not said so.
+                # The target may have taken the client over without reporting it.
                 target = handover.target
                 other = rival or Rival(target.gateway, Epoch(case.record.epoch.counter + 1, target.boot))
                 self._conflicts.overtake(case, other, last_redirect=redirect.answered, now_ns=now_ns)
                 # mark: answer-before-reclaim
                 was_left_to_us = case.ended_call is not None
                 if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
-                    # It may have obeyed another gateway under these keys: its answer ends all calls back.
+                    # Another gateway may have sent under these keys. This answer ends all reclaims.
                     self._ceilings.go_above_target(case, now_ns=now_ns)
             self._used_message_ids.catch_up(case, redirect, is_told=handover.unsent is None, now_ns=now_ns)
         elif handover.reserved is not None:
             self._used_message_ids.catch_up(case, handover.reserved, was_called=False, now_ns=now_ns)
         self._outbox.report("client-kept", client=case.client, detail=cause.value)
         if rival is not None and redirect is None:
-            # The client has yet to say whose it is.
+            # The client has not shown yet which gateway it uses.
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
     def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
-        """A client that was called back in vain has heard it after all. Its record says so to any rival."""
+        """Handle an answer that arrives after the reclaim timed out. The record proves it to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
         # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
 
 
 def _expected_by(case: ClientContext, now_ns: int) -> Sequence[int]:
-    """The message IDs that a client may expect, the likeliest first."""
+    """The message IDs that the client may expect, the most likely first."""
     handover = case.handover
     first = max(handover.next_message_id, case.ike_sa.message_id_initiator)
     if not handover.is_called or handover.reserved is not None:
-        # Nobody else had a reason to ask it anything above that on this IKE_SA.
+        # No other gateway had a reason to use a higher message ID on this IKE_SA.
         return (first,)
     if case.whereabouts.is_heard_since(now_ns - FRESH_NS):
         return (first, first + 1, first + 2, first + 3)
-    # The target may have used up some more than it heard answers to: one at least, if it has the client.
+    # The target may have used more IDs than it got answers to: at least one, if it has the client.
     return (first + 1, first + 2, first, first + 3)

@@ -1,4 +1,4 @@
-"""Another gateway has begun anew: it gets back the records of all clients that it may serve still."""
+"""Returns to a restarted gateway the records of all clients that it may still be serving."""
 
 from __future__ import annotations
 
@@ -18,17 +18,18 @@ from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, Gat
 
 _RETURN_RECORDS_MAX = 64
 _RETURNED_AT_ONCE = 256
-"""Some 8 ms of work, and 150 kB for the stream to the gateway that asks."""
+"""Records per response: about 8 ms of work, and 150 kB on the TCP connection."""
 _LOOKED_AT_AT_ONCE = 8_192
 
 
 class RecoverySource(FailoverComponent):
-    """The other side of adoption.py."""
+    """The replica's side of the recovery in adoption.py."""
 
     def gateway_started(self, name: GatewayName, *, live: int) -> None:
-        """A gateway is there that was not, or not in this boot: one of so many live ones.
+        """Send a new or restarted gateway its first batch of records unasked. It requests the rest itself.
 
-        It is given the first part of what there is, and asks for the others.
+        Args:
+            live: the number of live gateways. In a small mesh, the restarted gateway asks everyone instead.
         """
         owner = self._peers.holder(name)
         if owner is None or live < RETURNED_UNASKED_MIN or not (len(self._store) or len(self._replicator)):
@@ -36,21 +37,21 @@ class RecoverySource(FailoverComponent):
         records: list[ClientRecord] = []
         shard = 0
         while not records and shard < SHARD_COUNT:
-            # Most have nothing of it, and say so to nobody.
+            # Most gateways have none of its records, and send nothing.
             records, shard = self._part_for(owner, shard)
         if records:
             self._return(name, records, following=shard)
 
     def hear_recall(self, sender: GatewayInstance, shard: int) -> None:
-        """An owner that started anew asks for its records, from a shard on."""
+        """Answer a restarted owner's request for its records, starting at `shard`."""
         records, following = self._part_for(sender, shard)
         self._return(sender.gateway, records, following=following)
 
     def _part_for(self, owner: GatewayInstance, shard: int) -> tuple[list[ClientRecord], int]:
-        """What is here, from a shard on, of clients that a gateway may serve: they are its own, or were.
+        """Collect a batch of records of a gateway's current and former clients, starting at `shard`.
 
         Returns:
-            Not much more than are returned at once, and the shard to go on with: SHARD_COUNT for none.
+            About `_RETURNED_AT_ONCE` records at most, and the next shard, or SHARD_COUNT after the last.
         """
         records: list[ClientRecord] = []
         looked_at = 0
@@ -72,8 +73,8 @@ class RecoverySource(FailoverComponent):
             self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
 
     def _kept_for(self, owner: GatewayInstance, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
-        """Its records here, but for those of its present boot: those it has itself. Nor those of
-        takeovers that have touched the client."""
+        """Our copies of the owner's records, except those of its current instance and of takeovers that are
+        past the claim."""
         for client in clients:
             kept = self._store.peek(client)
             case = self._contexts.being_taken(client)
@@ -85,19 +86,21 @@ class RecoverySource(FailoverComponent):
                 yield kept.unpack()
 
     def _taken_from(self, name: GatewayName, clients: Iterable[OwnedRecord]) -> Iterator[ClientRecord]:
-        """What was taken from it, by us or by one before us: its kernel and IKE daemon may have the client
-        still, and nobody else tells it. It adopts the client or releases it; our epoch, or the client's word,
-        ends what it adopts."""
+        """Records of our clients that once belonged to this gateway.
+
+        Its kernel and IKE daemon may still have them, and no other gateway would tell it. It adopts or
+        releases each client. If it adopts one, our epoch or the client's answer resolves the conflict.
+        """
         for owned in clients:
             case = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
             if case is not None:
                 yield self._as_served_by(name, case.whereabouts.taken or case.record)
 
     def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:
-        """What a gateway that owned a client before others did may have of it still.
+        """The record as a former owner may still be serving it.
 
-        The epoch is the lowest: adopted above that of the record, an idle client could be won back, by a tie
-        of the counters, by the gateway that it left.
+        It gets the lowest epoch. If the former owner adopted the client above the record's real epoch, it
+        could win an idle client back through a tie of the epoch counters.
         """
         known = record.state.ike_sa.local
         own = (each for each in self._peers.ike_addresses(name) if each.version == known.address.version)

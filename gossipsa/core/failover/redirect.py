@@ -1,28 +1,33 @@
-"""Telling a client that its gateway has moved: one INFORMATIONAL under the existing keys, and its answer.
+"""Moves a client to a new gateway address with one INFORMATIONAL exchange under the existing keys.
 
-The request carries UPDATE_SA_ADDRESSES and COOKIE2 (RFC 4555 sections 4.2.1 and 4.2.5). A client that
-supports MOBIKE moves its IKE_SA and all CHILD_SAs to where the request came from, and echoes the cookie: an
-answer that does not was meant for a request of the dead gateway with the same message ID. Libreswan echoes it
-only to those who ask it about NATs too (nat_detection.py). One that echoes no cookies at all proves that it
-hears us by answering two message IDs, one after the other.
+This redirect is a MOBIKE address update, not an RFC 5685 redirect. The request carries UPDATE_SA_ADDRESSES
+and COOKIE2 (RFC 4555 sections 4.2.1 and 4.2.5). A MOBIKE client moves its IKE_SA and all CHILD_SAs to the
+request's source address, and echoes the cookie. A response without the cookie belongs to a request of the
+dead gateway with the same message ID. Libreswan echoes the cookie only if the request also has NAT detection
+payloads (nat_detection.py). A client that never echoes cookies proves that it receives our requests by
+answering two consecutive message IDs.
 
-A client that changes its own address later looks for its gateway at the addresses that it was told last: so
-it is told them with the request (RFC 4555 section 3.6).
+The request also lists our additional addresses, which the client tries if it later changes its own address
+(RFC 4555 section 3.6).
 
-Not every answer means that the client has come. It may refuse (UNACCEPTABLE_ADDRESSES, or another error). Or
-it knows nothing of MOBIKE, answers whoever asks, and goes on sending ESP to its old gateway: nobody who moves
-leaves the question about NATs without an answer (RFC 4555 section 3.5).
+A response does not always mean that the client has moved. It may refuse, with UNACCEPTABLE_ADDRESSES or
+another error. A client without MOBIKE answers, but keeps sending ESP to its old gateway. It is recognised by
+the absence of NAT detection payloads, which a client that moves always returns (RFC 4555 section 3.5).
 
-Which message ID the client expects is known but for a few (RFC 7296 section 2.3: a window of one request). It
-is n, the next one of the record; n - 1, if the last request of the dead gateway never arrived, as when it
-lost its way to its clients first and asked them whether they live; n + 1 or more, if there were requests that
-it could not report. A client ignores any other, or repeats its cached response, and neither changes its
-state. So the likeliest is tried alone, and then every second one at once, and the others, in turns: a client
-takes one of those, in whatever order they arrive. A cached response tells which one it expects: the one after
-that.
+With a window size of one (RFC 7296 section 2.3), the client expects one of a few message IDs:
 
-A client may obey and not be heard. It is told again after a while, by the same bytes: whoever took them
-repeats its answer.
+- n, the next ID according to the record;
+- n - 1, if the dead gateway's last request never arrived, as when it first lost the path to its clients and
+  sent liveness checks;
+- n + 1 or higher, if the dead gateway sent requests that it could not replicate.
+
+The client ignores any other ID or repeats its cached response, and neither changes its state. So the most
+likely ID is tried alone first. Then the odd and the even candidates are sent in alternate rounds, so that the
+client accepts at most one request per round, in whatever order they arrive. A cached response reveals that
+the client expects the next ID.
+
+The client's response may be lost. Requests are therefore retransmitted unchanged, and a client that accepted
+one repeats its response.
 """
 
 from __future__ import annotations
@@ -52,16 +57,16 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis, is_of_mobi
 
 COOKIE_BYTES = 16
 _AHEAD_MAX = 16
-"""By so many requests at most a client is looked for above its record."""
+"""The furthest that candidate message IDs go beyond the one in the record."""
 _ASKED_SINCE = 7
-"""So many message IDs are tried at once if the record is old."""
+"""The number of message IDs to try at once if the record is old."""
 STAYS = "the client answered, but did not switch to the new address"
 _NATT_PORT = 4500
 _IKE_PORT = 500
 
 
 def local_endpoint(remote: Endpoint, address: IpAddress, *, ike_port: int) -> Endpoint:
-    """Where a redirect comes from: the port that the client talks to (RFC 3947: 4500 once it floated)."""
+    """The source endpoint of a redirect, on the port that the client uses (4500 after floating, RFC 3947)."""
     return Endpoint(address, _IKE_PORT if remote.port == _IKE_PORT and ike_port == _NATT_PORT else ike_port)
 
 
@@ -78,29 +83,31 @@ class SendRedirect(SendIke, frozen=True):
 
 
 class PathProber(Protocol):
-    """Whether what is sent from an address that has moved is answered here."""
+    """Tests whether replies to packets from a moved service address arrive at this gateway."""
 
     def is_open(self, local: Endpoint, remote: Endpoint) -> bool:
-        """True if the client was heard there a moment ago."""
+        """True if a packet from the client recently arrived on this path."""
 
     def test(self, local: Endpoint, remote: Endpoint, spis: IkeSpis) -> tuple[bytes, ...]:
-        """What to send, if anything, to find out."""
+        """The probes to send now, if any."""
 
 
 class Redirect:
-    """The exchange with one client: what to send when, and whether it was answered.
+    """The redirect exchange with one client: builds the requests, schedules them and checks responses.
 
     Args:
-        local: our own endpoint, the client's new gateway.
+        local: our endpoint, which becomes the client's gateway address.
         entropy: returns that many fresh random bytes, for IVs and the cookie.
-        message_ids: which to try, the likeliest first; None for what a dead gateway's client may expect.
-        further_addresses: where else the client may look for its gateway later.
-        is_at_local: the client's gateway was at `local` before, so that nothing is to move.
-        earlier: an exchange of ours with the same client that was given up.
-        paths: to be tried before anything authentic is sent; None if `local` leads nowhere else.
-        is_old: what is known of the client is a minute old, as a ticket may be: its gateway may have asked it
-            something since.
-        lost_max: so many requests before the first of `message_ids` may never have reached the client.
+        message_ids: the IDs to try, the most likely first; None for those that a dead gateway's client may
+            expect.
+        further_addresses: additional gateway addresses to advertise to the client.
+        is_at_local: the client's gateway address already is `local`, so no address changes.
+        earlier: an abandoned exchange of ours with the same client.
+        paths: probes the path before any authenticated request is sent; None if `local` cannot be routed to
+            another gateway.
+        is_old: the state may be a minute old, as in a ticket, so the former owner may have sent requests
+            since.
+        lost_max: how many requests before the first of `message_ids` the client may have missed.
 
     Raises:
         CallerError: keys cannot be derived from the record.
@@ -128,10 +135,10 @@ class Redirect:
         self._entropy = entropy
         self.local = local
         self.remote = ike_sa.remote
-        """Where the client is; set anew by whoever hears it elsewhere."""
+        """The client's endpoint. Callers update it when the client is seen elsewhere."""
         known = ike_sa.message_id_initiator
         again = earlier if earlier is not None and earlier.spis == ike_sa.spis else None
-        # With every try some further ones: its gateway may have asked more than it could tell.
+        # Each attempt tries further IDs: the former owner may have sent requests that it did not replicate.
         end = (
             known + (_ASKED_SINCE if is_old else 3)
             if again is None
@@ -139,28 +146,29 @@ class Redirect:
         )
         self._message_ids = tuple(message_ids or (known, *range(known + 1, end)))
         self._first = min(self._message_ids)
-        # An IKE daemon that is dead, or has gone on above ours, does not repeat its last request.
+        # An IKE daemon that is dead, or has skipped past our IDs, does not retransmit its last request.
         self._lost = range(max(0, self._first - lost_max), self._first)
         # mark: lost-message-ids-resent
         self._message_ids += tuple(reversed(self._lost))
         self._addresses = tuple(map(additional_address, further_addresses)) or (no_additional_addresses(),)
         self._sendings_a_message_id = 1 if is_old else settings.redirect_sendings_a_message_id
         self._is_at_local = is_at_local
-        # A charon (5.9.8) that is told of addresses takes the SAs of its bindings away from its home address,
-        # though nothing moves.
+        # On UPDATE_SA_ADDRESSES, charon 5.9.8 moves a mobile node's binding SAs away from its home address,
+        # even if no address changes.
         stays = is_at_local and any(map(is_of_mobile_node, state.children))
         self._move = () if stays else (update_sa_addresses(),)
         self._paths = paths
         self._tests = 0
         self._cookie = entropy(COOKIE_BYTES)
         self._requests: dict[int, dict[tuple[Notify, ...], bytes]] = {}
-        """By message ID, and by what the client is told of NATs: that changes with its address."""
+        """Encoded requests by message ID and NAT detection payloads, which change with the client's
+        address."""
         self._plain_answer: int | None = None
         """Message ID of the last answer without our cookie."""
         self._is_told = False
-        """True once an answer told what the client expects."""
+        """True once a response has revealed which message ID the client expects."""
         self.next_message_id = 0
-        """Message ID that the client expects next, as far as any answer of it tells."""
+        """The message ID that the client expects next, judging by its responses so far."""
         if again is not None:
             self._cookie, self._requests = again._cookie, again._requests
             self.next_message_id = again.next_message_id
@@ -170,12 +178,12 @@ class Redirect:
         self._end = 0
         self._sendings = 0
         self.answered_message_id: int | None = None
-        """Message ID of the request that the client obeyed."""
+        """Message ID of the request with which the client confirmed the redirect."""
         self.refusal: str | None = None
-        """Why the client does not come, if it said so."""
+        """Why the client did not move, if its response showed that."""
 
     def next_sending(self) -> tuple[tuple[bytes, ...], int] | None:
-        """The requests to send now and the time to wait for an answer; None if all was tried in vain."""
+        """The requests to send now and the time to wait for a response; None once the exchange is over."""
         waits_ns = self._settings.redirect_retransmit_ns
         is_over = self.answered_message_id is not None or self.refusal is not None
         if is_over or self._sendings >= len(waits_ns):
@@ -192,71 +200,72 @@ class Redirect:
         return tuple(map(self._request, tried)), waits_ns[self._sendings - 1]
 
     def way_tests(self) -> tuple[bytes, ...] | None:
-        """What to send in place of requests while their answers might go elsewhere; None if they do not."""
+        """The path probes to send instead of requests; None if responses are known to arrive here."""
         if self._paths is None or self._paths.is_open(self.local, self.remote):
             return None
         return self._paths.test(self.local, self.remote, self.spis)
 
     def begin_again(self) -> None:
-        """The client may be in reach since a moment: it is told as often as at first."""
+        """Restart the retransmission schedule, because the client may have just become reachable."""
         self._sendings = self._tests = 0
 
     def for_further_address(self) -> tuple[bytes, ...]:
-        """What a client gets at once that turns out to hear us elsewhere: the likeliest request alone."""
+        """The request to send immediately to a newly learned endpoint of the client: the most likely ID
+        only."""
         return (self._request(self._message_ids[0]),) if self._paths is None else ()
 
     @property
     def answered(self) -> SentRequest | None:
-        """What the client answered, if it did."""
+        """The request that the client confirmed, if any."""
         if self.answered_message_id is None:
             return None
         return SentRequest(spis=self.spis, message_id=self.answered_message_id)
 
     @property
     def spis(self) -> IkeSpis:
-        """The IKE_SA."""
+        """The SPIs of the IKE_SA."""
         return self._ike_sa.spis
 
     @property
     def end_message_id(self) -> int:
-        """The first message ID above all that are ours: those of requests, and those below `lead_to`."""
+        """The first message ID above all that this exchange has used, or reserved with `lead_to`."""
         return max(self._end, max(self._requests, default=-1) + 1)
 
     def lead_to(self, message_id: int) -> None:
-        """The client is to take all below this message ID: nobody else uses them."""
+        """Reserve all IDs below `message_id` for this exchange, which must bring the client up to that ID."""
         self._end = message_id
 
     def message_ids_left(self) -> range:
-        """Of the requests that the client may be yet to take, in the order in which it takes them."""
+        """The message IDs that the client may not have accepted yet, in ascending order."""
         return range(max(self.next_message_id, self._first), self.end_message_id)
 
     def requests_left(self) -> tuple[bytes, ...]:
-        """Those that the client may be yet to take, in the order in which it takes them."""
+        """The requests that the client may not have accepted yet, in the order in which it expects them."""
         left = self.message_ids_left()
         # mark: lost-requests-offered
         lost = [each for each in self._lost if each >= self.next_message_id] if left else []
         return tuple(map(self._request, (*lost, *left)))
 
     def as_effects(self, requests: Iterable[bytes]) -> Iterator[SendIke]:
-        """Requests, addressed."""
+        """Wrap requests in effects that send them to the client."""
         for data in requests:
             yield SendIke(source=self.local, destination=self.remote, data=data)
 
     def hear(self, data: bytes) -> bool:
-        """True if `data` is the client's answer. Whatever else it is, is ignored."""
+        """Process a received IKE message. Returns True if it confirms the redirect."""
         try:
             message = open_message(data, self._keys)
         except IkeMessageError:
             return False
         if not message.is_response or message.is_initiator == self._ike_sa.we_initiated:
             return False
-        # Whoever asked: it takes them in their order.
+        # Any response advances the expected ID, whichever gateway sent the request.
         self.next_message_id = max(self.next_message_id, message.message_id + 1)
         if message.exchange != ExchangeType.INFORMATIONAL or message.message_id not in self._requests:
             return False
-        # Without our cookie, it may be a cached answer, to the dead gateway or to another taker. But whoever
-        # repeats its last answer has yet to take the next request: that one it answers anew. With the cookie
-        # of another gateway it was that one's request which the client took meanwhile.
+        # A response without a cookie may be a cached one, to the dead gateway or another standby. But a
+        # client caches only its last response, so its response to the next ID must be new. A response with
+        # another gateway's cookie means that the client accepted that gateway's request instead of ours.
         cookie = _cookie_in(message)
         # mark: foreign-cookie-ignored
         if cookie != self._cookie and (cookie is not None or self._plain_answer != message.message_id - 1):
@@ -273,11 +282,11 @@ class Redirect:
         return True
 
     def _expect(self, message_id: int) -> None:
-        """The client has answered all below this message ID."""
+        """Try only `message_id` from now on, because the client has answered all lower IDs."""
         if self._is_told and message_id <= self._message_ids[0]:
             return
         if not self._is_told:
-            # Time for it, once: whoever answers for ever from its cache is not asked for ever.
+            # Allow extra transmissions only once, or endless cached responses would keep the exchange alive.
             at_most = len(self._settings.redirect_retransmit_ns)
             at_most -= self._settings.redirect_sendings_a_message_id
             self._sendings = max(0, min(self._sendings, at_most))
@@ -285,8 +294,7 @@ class Redirect:
         self._message_ids = (message_id,)
 
     def _request(self, message_id: int) -> bytes:
-        """The request with a message ID: always the same bytes (RFC 7296 section 2.1), as long as the client
-        does not move."""
+        """The request with this message ID, byte-identical (RFC 7296 section 2.1) unless the client moves."""
         requests = self._requests.setdefault(message_id, {})
         nat = nat_detection(self._ike_sa, source=self.local, destination=self.remote)
         if nat not in requests:
@@ -310,7 +318,7 @@ class Redirect:
 
 
 def _cookie_in(answer: Message) -> bytes | None:
-    """What it echoes; None for a client that echoes nothing, or was not asked to."""
+    """The echoed COOKIE2; None if the response has none."""
     return next(
         (
             payload.data
@@ -328,7 +336,7 @@ def _tells_of_nats(answer: Message) -> bool:
 
 
 def _error_in(answer: Message) -> str | None:
-    """The name of the first error that it reports."""
+    """The name of the first error notification in the response, if any."""
     for payload in answer.payloads:
         if isinstance(payload, Notify) and payload.is_error:
             return describe(NotifyType, payload.type)

@@ -1,10 +1,10 @@
-"""Whose clients this gateway has told to come, kept over restarts.
+"""Remembers across restarts which gateways' clients this gateway has redirected.
 
-A gateway that is cut off from the mesh takes the others for dead, calls their clients, and may die before any
-of them could hear of it. Clients that obeyed it have no gateway then, and their owners take them for idle. So
-the owners' names go to disk when clients of theirs are called: the next boot tells them, and they call back
-whoever has been silent since. An owner whose gossipsa alone began anew meanwhile finds its clients with its
-IKE daemon, and needs the word as much.
+A gateway that is cut off from the mesh declares the others dead, redirects their clients, and may die before
+it can report that. Clients that followed the redirect then have no gateway, and their owners consider them
+idle. So an owner's name is written to disk when one of its clients is redirected. The next instance notifies
+those owners, which reclaim the clients that have been silent since. An owner whose gossipsa has restarted
+meanwhile needs the notification too, because it adopts its clients from its IKE daemon.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from gossipsa.identifiers import GatewayInstance, GatewayName
 
 CALLED_OWNERS_MAX = 256
 _CALLING_BACK_NS = 10_000_000_000
-"""An owner that begins anew so soon after it was told has not come to call its clients back."""
+"""An owner that restarts within this time of the notification has not reclaimed its clients yet."""
 
 _TELLING_NS = 10_000_000_000
-"""An owner that lives has heard of all its clients within that time."""
+"""A live owner has received the reports about all its clients within this time."""
 
 
 class RedirectedOwners:
-    """The owners, by boot.
+    """The owner instances whose clients we have redirected.
 
     Args:
-        earlier: those that an earlier boot of ours left behind.
+        earlier: the owners that our previous instance wrote to disk.
     """
 
     def __init__(self, *, outbox: Outbox, earlier: tuple[GatewayInstance, ...]) -> None:
@@ -34,19 +34,19 @@ class RedirectedOwners:
         self._earlier = dict.fromkeys(earlier[:CALLED_OWNERS_MAX])
         self._ours: dict[GatewayInstance, None] = {}
         self._alive_ns: dict[GatewayName, int] = {}
-        """Since when those of `_ours` live that are being told."""
+        """Since when each owner in `_ours` has been alive again, and receiving our reports."""
         self._told_ns: dict[GatewayName, int] = {}
         self._to_tell_again: dict[GatewayName, None] = {}
 
     def add(self, owner: GatewayInstance) -> None:
-        """One of its clients is about to be called."""
+        """Remember an owner, before one of its clients is redirected."""
         self._alive_ns.pop(owner.gateway, None)
         if owner not in self._ours:
             self._ours[owner] = None
             self._remember()
 
     def hear(self, sender: GatewayInstance, *, now_ns: int) -> None:
-        """A gateway speaks to us, and will hear us: it learns what an earlier boot could not tell."""
+        """On a message from a gateway, notify it if our previous instance redirected any of its clients."""
         for told in [each for each, since_ns in self._alive_ns.items() if now_ns - since_ns >= _TELLING_NS]:
             self._forget_ours(told)
         name = sender.gateway
@@ -62,13 +62,16 @@ class RedirectedOwners:
         self._outbox.send(name, TellOfCalls())
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
-        """Whatever this boot has done with its clients, it is told client by client: of those that are ours
-        by now, once there are copies. Until then we may die."""
+        """Start the time after which an owner that is alive again is forgotten.
+
+        This instance reports its redirects client by client, and those that succeeded only once the clients
+        have copies. The owner stays on disk meanwhile, in case we die first.
+        """
         if any(owner.gateway == name for owner in self._ours):
             self._alive_ns[name] = now_ns
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
-        """It has forgotten what it was told of its clients."""
+        """Repeat a recent notification, which the restarted gateway has forgotten."""
         told_ns = self._told_ns.pop(name, None)
         if told_ns is not None and now_ns - told_ns < _CALLING_BACK_NS:
             # mark: restarted-owner-told-again

@@ -1,9 +1,9 @@
-"""Clients that speak to a replica though their owner lives.
+"""Detects clients that send to a replica although their owner is alive.
 
-A gateway that took the owner for dead told them to come, and died before the owner could hear of it. Its next
-boot knows nothing of that, and its IKE daemon ignores them; to the owner they are like clients that have
-nothing to say. But the gateway gets a copy of the record again, and with it the keys: it knows the client
-when that asks for something, and tells the owner, which calls the client back (calls_back.py).
+This happens when a gateway wrongly declares the owner dead, redirects its clients, and dies before reporting
+that. Its next instance knows nothing of the redirect, and its IKE daemon ignores the clients, while the owner
+considers them idle. But the gateway receives copies of their records again, and with them the keys. It can
+then authenticate a client's next request and notify the owner, which reclaims the client (reclaim.py).
 """
 
 from __future__ import annotations
@@ -20,11 +20,12 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 
 class StrayClients(FailoverComponent):
-    """Hears them, and tells their owners.
+    """Reports stray clients to their owners.
 
     Args:
-        is_being_taken: True for a client with which a takeover of ours has begun.
-        claim_if_served: tells the owner of a record that the client is ours, if it is under another id.
+        is_being_taken: True for a client that we have started to take over.
+        claim_if_served: if we serve a record's client under another ID, tells the record's owner so and
+            returns True.
     """
 
     def __init__(
@@ -39,7 +40,7 @@ class StrayClients(FailoverComponent):
         self._claim_if_served = claim_if_served
 
     def hear(self, header: Header, data: bytes, source: Endpoint) -> None:
-        """An IKE message arrived, perhaps of a client that should be elsewhere."""
+        """Notify the owner if an IKE message is a recent authentic request from another gateway's client."""
         if header.is_response:
             return
         record = self._store.of_ike_sa(IkeSpis(header.spi_i, header.spi_r))

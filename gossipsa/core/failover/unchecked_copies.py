@@ -1,4 +1,4 @@
-"""At a replica: copies for which it is not known yet whether a takeover would work."""
+"""Tracks, on a replica, the copies whose eligibility for takeover has not been checked yet."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ class UncheckedCopies:
 
     def __init__(self) -> None:
         self._arrived: dict[ClientId, None] = {}
-        """In the present run of the core."""
+        """Copies that arrived in the current run of the core."""
         self._waiting: dict[ClientId, int] = {}
-        """With the time at which each becomes overdue, the earliest first."""
+        """The time at which each copy becomes overdue, the earliest first."""
         self._overdue: dict[ClientId, None] = {}
 
     def __contains__(self, client: object) -> bool:
@@ -33,11 +33,11 @@ class UncheckedCopies:
         return tuple(self._overdue)
 
     def add(self, clients: Iterable[ClientId]) -> None:
-        """These copies need a check."""
+        """Mark copies as needing a check."""
         self._arrived.update(dict.fromkeys(clients))
 
     def remove(self, client: ClientId) -> bool:
-        """A copy is checked, or gone. Returns True if it was overdue."""
+        """Forget a copy that was checked or dropped. Returns True if it was overdue."""
         self._arrived.pop(client, None)
         self._waiting.pop(client, None)
         was_overdue = client in self._overdue

@@ -1,8 +1,8 @@
-"""Routes that an earlier boot left for clients which are gone.
+"""Deletes the routes that a previous instance left for clients that no longer exist.
 
-Whoever could tell of a client that had a route of ours may be gone: replicas that died, an IKE daemon that
-lost its clients while we were away. So a while after a start, ours or the IKE daemon's, a gateway announces
-the clients that it owns, and no others.
+There may be no trace of such a client: its replicas may have died, and the IKE daemon may have lost it while
+gossipsa was down. So some time after gossipsa or the IKE daemon starts, all our routes are deleted except
+those of the clients that we own.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ from gossipsa.core.model.effects import DeleteUnusedRoutes
 from gossipsa.core.model.outbox import Outbox
 
 SETTLING_NS = 10_000_000_000
-"""Longer than it takes until an IKE daemon has told of clients without a record: it rekeys them for that."""
+"""Longer than the IKE daemon needs to report clients without a record, which it must rekey first."""
 
 
 class UnusedRoutes:
-    """Has them deleted once after each start."""
+    """Requests the cleanup once after each start."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
         self._due_ns: int | None = None
 
     def started(self, *, now_ns: int) -> None:
-        """Clients need some time from here on to be found."""
+        """Schedule the cleanup, leaving time for the existing clients to be found."""
         self._due_ns = now_ns + SETTLING_NS
 
     def tick(self, *, now_ns: int) -> None:

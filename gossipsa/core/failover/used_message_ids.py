@@ -1,12 +1,13 @@
-"""Our IKE daemon must not meet the message IDs of requests that gossipsa itself sent a client.
+"""Keeps our IKE daemon from reusing the message IDs of requests that gossipsa itself sent to a client.
 
-A client that is told to move takes the request that it expects, and then the next one, if that was sent too.
-What it took is known only when it answers, and it ignores whatever it is asked under a message ID that it has
-taken. Nor may the IKE daemon hear an answer to the message ID of its own next request: charon gives an IKE_SA
-up for that. So it goes on above all that was sent; and the client is sent the rest until it is there too.
+A redirected client accepts the request that it expects, and then the next one if that was also sent. Only its
+responses show which it accepted, and it ignores new requests with those IDs. The IKE daemon must also never
+receive a response with the ID of its own next request, because charon then deletes the IKE_SA. So the IKE
+daemon skips all IDs that gossipsa has used, and gossipsa keeps sending the outstanding requests until the
+client has caught up.
 
-A client may sleep for long, and its owner may die meanwhile, or gossipsa begin anew there: the record says
-from where on.
+A client may sleep for a long time, during which its owner may die or restart. The record therefore stores the
+first outstanding message ID.
 """
 
 from __future__ import annotations
@@ -23,35 +24,35 @@ from gossipsa.errors import CallerError
 from gossipsa.ikev2.header import Header
 
 RESERVED = 2
-"""Message IDs for another gateway: one that the client may just have taken from us, and the next one."""
+"""Message IDs reserved for a switchover's target: one that we may just have used, and the next."""
 LEFT_OUT_MAX = 8
-"""Message IDs that an earlier boot of ours may have had the IKE daemon leave out, or another gateway used."""
+"""The most message IDs that a previous instance may have skipped, or another gateway may have used."""
 _TELLING_NS = 500_000_000
-"""Our IKE daemon hears within that time which message IDs to leave out."""
+"""Our IKE daemon applies an instruction to skip message IDs within this time."""
 
 
 class UsedMessageIds(FailoverComponent):
-    """Keeps IKE daemon and owned clients in step after redirects."""
+    """Keeps the message IDs of the IKE daemon and our clients in sync after redirects."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.UNTAKEN, self.send)
 
     def skip(self, case: ClientContext, redirect: Redirect) -> bool:
-        """Has our IKE daemon go on above the message IDs of a redirect. False if it is there already."""
+        """Make our IKE daemon skip a redirect's message IDs. Returns False if that is not necessary."""
         ike_sa, message_id = case.ike_sa, redirect.end_message_id
         if ike_sa.message_id_initiator >= message_id:
             return False
         # mark: reclaim-skips-new-ike-sa
         if ike_sa.spis != redirect.spis:
-            # The client has rekeyed since: the new IKE_SA counts from 0.
+            # The IKE_SA has been rekeyed, and the new one counts from 0.
             return False
         self._tell(case, redirect)
         return True
 
     def _tell(self, case: ClientContext, redirect: Redirect) -> None:
         message_id = redirect.end_message_id
-        # Noted here too: an IKE daemon that is away now gets the client back by its record.
+        # Update the record too: an IKE daemon that is down now will restore the client from it.
         state = case.record.state.with_message_ids(
             initiator=message_id, responder=case.ike_sa.message_id_responder
         )
@@ -68,12 +69,13 @@ class UsedMessageIds(FailoverComponent):
         )
 
     def reserve(self, case: ClientContext) -> Redirect | None:
-        """Has our IKE daemon leave out the message IDs that another gateway is to call the client with.
+        """Make our IKE daemon skip the message IDs with which a switchover's target will redirect the client.
 
-        A client that answers without moving answers us. The record tells which: its first untaken ones.
+        This is needed because a client that answers without moving sends its response to us. The target finds
+        the IDs in the record's `first_untaken`.
 
         Returns:
-            The exchange by which the client gets over them in the end; None if it has no usable keys.
+            The exchange that later brings the client past those IDs; None if the client has no usable keys.
         """
         earlier = self.resume(case)
         left = earlier.message_ids_left() if earlier is not None else range(0)
@@ -81,7 +83,7 @@ class UsedMessageIds(FailoverComponent):
         first = left.start if left else known
         redirect = self.stay_here(case, (first,), earlier)
         if redirect is not None:
-            # What our IKE daemon has asked above those that are left, it asks anew above ours.
+            # If our IKE daemon has sent a request above the outstanding ones, it resends it above ours.
             # mark: outstanding-requests-offered-again
             redirect.lead_to(max(known + (known > left.stop), first + RESERVED))
             self.skip(case, redirect)
@@ -96,11 +98,11 @@ class UsedMessageIds(FailoverComponent):
         is_told: bool = True,
         now_ns: int,
     ) -> None:
-        """No redirect is under way any more: the client is to take all requests that it was sent.
+        """After a redirect has ended, keep sending its outstanding requests until the client accepts them.
 
         Args:
-            was_called: False if nobody can have called it away.
-            is_told: False if our IKE daemon is yet to hear which message IDs are used.
+            was_called: False if no other gateway can have redirected the client.
+            is_told: False if our IKE daemon has not skipped the used message IDs yet.
         """
         case.track_outstanding(
             OutstandingRequests(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
@@ -109,15 +111,16 @@ class UsedMessageIds(FailoverComponent):
         self.send(case, now_ns)
 
     def recover(self, case: ClientContext, *, now_ns: int) -> None:
-        """A client was found again after a start of ours: goes on with what its record says."""
+        """Resume sending the outstanding requests that an adopted client's record lists."""
         ike_sa, first = case.ike_sa, case.record.first_untaken
         known = ike_sa.message_id_initiator
         if first is None or first.spis != ike_sa.spis or first.message_id >= known:
             return
         # mark: new-instance-skips-message-ids
         if known > first.message_id + RESERVED:
-            # The last one may be a request of the IKE daemon's own, which must not hear the answer to one of
-            # ours. If it is not, the next one of the IKE daemon goes unanswered, and it is made up for then.
+            # The last ID may belong to a request of the IKE daemon, which must not receive the response to
+            # one of ours. If it does not, the IKE daemon's next request goes unanswered, and the gap is
+            # filled then.
             case.track_window(
                 IkeWindow(
                     ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=expected_when_found(case)
@@ -125,7 +128,7 @@ class UsedMessageIds(FailoverComponent):
             )
             self.fill(case, range(first.message_id, known - 1), now_ns=now_ns)
         elif (redirect := self.stay_here(case, (first.message_id,), was_called=True)) is not None:
-            # First the IKE daemon gets the time to say that it has asked something above these.
+            # First give the IKE daemon time to report any request that it has sent above these IDs.
             # mark: untaken-requests-resent
             redirect.lead_to(known)
             case.track_outstanding(
@@ -136,10 +139,10 @@ class UsedMessageIds(FailoverComponent):
     def fill(
         self, case: ClientContext, message_ids: range, *, is_first_known: bool = False, now_ns: int
     ) -> None:
-        """A client may wait for requests with these message IDs: it gets some of ours.
+        """Send requests of our own with message IDs that the client may still be waiting for.
 
         Args:
-            is_first_known: it has taken all before these.
+            is_first_known: the client is known to have accepted all lower IDs.
         """
         if case.behind is not None and case.behind.redirect.spis == case.ike_sa.spis:
             case.behind.redirect.lead_to(message_ids.stop)
@@ -152,7 +155,7 @@ class UsedMessageIds(FailoverComponent):
             self.catch_up(case, redirect, now_ns=now_ns)
 
     def leap(self, case: ClientContext, *, now_ns: int) -> None:
-        """A client may expect a later request than our IKE daemon asks: both go on above that."""
+        """Advance both the IKE daemon and a client that may expect a higher ID than the IKE daemon uses."""
         known = case.ike_sa.message_id_initiator
         redirect = self.resume(case) or self.stay_here(case, (known,), was_called=True)
         if redirect is not None:
@@ -168,11 +171,11 @@ class UsedMessageIds(FailoverComponent):
         *,
         was_called: bool = False,
     ) -> Redirect | None:
-        """Tells a client that its gateway is where it is; None if it has no usable keys.
+        """Build a redirect to the client's current gateway address; None if the client has no usable keys.
 
         Args:
-            message_ids: which the client may expect, the likeliest first.
-            was_called: another gateway may have it, and its address too.
+            message_ids: the IDs that the client may expect, the most likely first.
+            was_called: another gateway may have the client and its service address, so probe the path first.
         """
         record = case.record
         local = record.state.ike_sa.local
@@ -194,14 +197,14 @@ class UsedMessageIds(FailoverComponent):
             return None
 
     def resume(self, case: ClientContext) -> Redirect | None:
-        """The redirect that a client is behind with on its IKE_SA, if any: the caller goes on with it."""
+        """Stop retransmitting, and return the redirect with outstanding requests on the current IKE_SA."""
         self._deadlines.cancel(Due.UNTAKEN, case)
         behind = case.take_outstanding()
         return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
-        """Perhaps an answer of a client that is behind. True if it was called back in vain, and has heard
-        that after all."""
+        """Handle a possible response to an outstanding request. Returns True if it confirms a reclaim
+        late."""
         behind = case.behind
         if behind is None or not header.is_response:
             return False
@@ -209,20 +212,20 @@ class UsedMessageIds(FailoverComponent):
         expected, was_answered = redirect.next_message_id, redirect.answered_message_id is not None
         is_answer = redirect.hear(data)
         if is_answer and redirect.answered is not None:
-            # It may have obeyed somebody else between two requests of ours.
+            # Note each confirmation: the client may have followed another gateway between two of ours.
             self._replicator.note_obeyed(case.client, redirect.answered)
         if redirect.next_message_id > expected:
             self.begin_again(case, now_ns=now_ns)
         return is_answer and not was_answered and behind.was_called
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
-        """A client is in reach, or is heard elsewhere: it is asked as often as at first."""
+        """Restart the retransmission schedule, because the client is reachable or has a new address."""
         if case.behind is not None:
             case.behind.restart_sendings()
             self.send(case, now_ns)
 
     def send(self, case: ClientContext, now_ns: int) -> None:
-        """What a client has yet to take, if anything."""
+        """Send the client its outstanding requests, if any, and schedule their retransmission."""
         behind = case.behind
         if behind is None:
             return
@@ -247,7 +250,7 @@ class UsedMessageIds(FailoverComponent):
         tests = redirect.way_tests()
         for effect in redirect.as_effects(requests if tests is None else tests):
             self._outbox.do(effect)
-        # One that keeps silent is asked again, if seldom, as long as it is ours.
+        # A silent client is retried at long intervals for as long as we own it.
         waits_ns = self._settings.redirect_retransmit_ns
         wait_ns = (
             waits_ns[behind.sendings] if behind.sendings < len(waits_ns) else self._settings.hold_retry_ns
@@ -262,17 +265,17 @@ class UsedMessageIds(FailoverComponent):
 
 
 def _lost_max(case: ClientContext) -> int:
-    """So many requests before the first one that we know of may never have reached the client."""
+    """How many requests before the first known message ID the client may have missed."""
     record = case.record
     if record.state.is_bare and record.found_ike_sa == case.ike_sa.spis:
-        # Until a found client has answered its rekey, nobody knows what an earlier boot left out.
+        # Until a found client answers its rekey, we cannot know what the previous instance skipped.
         return LEFT_OUT_MAX
-    # An earlier boot may have died before its replicas heard what it had left out.
+    # The previous instance may have died before replicating the IDs that it skipped.
     # mark: skipped-ids-after-second-restart
     return 1 if case.installed.found_ns is None else RESERVED + 1
 
 
 def expected_when_found(case: ClientContext) -> int | None:
-    """`IkeWindow.expected` of an earlier boot of ours, at most."""
+    """An upper bound for the previous instance's `IkeWindow.expected`, if the client was adopted."""
     found = case.installed.found_expecting
     return found.message_id if found is not None and found.spis == case.ike_sa.spis else None

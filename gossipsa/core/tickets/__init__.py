@@ -1,1 +1,8 @@
-"""State that clients hold: tickets by which another gateway goes on with them when no copy is left."""
+"""Tickets: encrypted client state, stored by the client agent, that allows a failover without a replica.
+
+Start with tickets.py, which routes the inputs. See docs/internals/tickets.md for the design.
+
+- On the owner: issuing, holders.
+- On a standby: given_keys, standing_by, resuming, awaited_keys.
+- Detecting two owners in a mesh without copies: newcomers.
+"""

@@ -1,7 +1,7 @@
-"""Clients that came by tickets have no traffic before their keys are replaced: their IKE daemon is reminded.
+"""Repeats the rekey request for clients resumed from a ticket, which have no traffic until they are rekeyed.
 
-One that is about to rekey its IKE_SA puts a rekey of its CHILD_SAs off (RFC 7296 section 2.25), and an IKE
-daemon waits long before it tries again.
+A client that is about to rekey its IKE_SA postpones a CHILD_SA rekey (RFC 7296 section 2.25), and the IKE
+daemon would wait a long time before retrying.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import RekeyChild
 
 _FIRST_NS = 3_000_000_000
-"""Longer than rekeys take while many clients come at once."""
+"""Delay before the first reminder: longer than a rekey takes while many clients fail over at once."""
 _LONGEST_NS = 60_000_000_000
 """The reminders end before the pause exceeds this. If the client refuses, charon repeats each request
 without end, so further reminders would only add to the load."""
@@ -26,7 +26,7 @@ class AwaitedKeys(FailoverComponent):
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 
     def asked(self, case: ClientContext, *, now_ns: int) -> None:
-        """The IKE daemon was asked to replace the keys of a client, if that has any that cannot be used."""
+        """Schedule the first reminder after a rekey was requested, if the client has unusable keys."""
         if case.installed.unusable:
             case.installed.wait_for_rekey(_FIRST_NS)
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)

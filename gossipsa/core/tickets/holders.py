@@ -1,11 +1,12 @@
-"""Own clients that have fetched tickets, and which of them are to fetch another one now.
+"""Tracks which of our clients have tickets, and which of them must fetch a new one now.
 
-Helpers ask once a minute. That is too late if the gateways of a ticket have begun anew, and can open it no
-more; or if one of them was revoked, and can open it still. So they are told, some at a time, and again if
-they do not come.
+Client agents fetch once a minute. That is too slow if a ticket's standbys have restarted and can no longer
+decrypt it, or if one was revoked and still can. Those agents are prompted in batches, and again if they do
+not fetch.
 
-A revoked gateway may have the ticket already, and in it the keys of the IKE_SA. That is rekeyed when the
-helper comes: a client that sleeps would not answer, and its gateway's IKE daemon would give it up.
+A revoked gateway may already have the ticket, and with it the keys of the IKE_SA. The IKE_SA is therefore
+rekeyed, but only when the agent fetches: a sleeping client would not answer, and the IKE daemon would delete
+its IKE_SA.
 """
 
 from __future__ import annotations
@@ -23,44 +24,44 @@ from gossipsa.identifiers import ClientId, Endpoint
 _MS = 1_000_000
 _TOLD_AT_ONCE = 10
 _TOLD_EVERY_NS = 50 * _MS
-"""200 in a second: their questions leave room for all others that a gateway hears."""
+"""200 prompts a second, so that the resulting fetches leave room for the other agents' messages."""
 _LOOKED_AT_AT_ONCE = 1_024
 _AGAIN_NS = (1_000 * _MS, 2_000 * _MS, 4_000 * _MS)
-"""After all were told, when those are that did not come."""
+"""Delays between the rounds of prompts to agents that have not fetched."""
 _REKEY_NS = 30_000 * _MS
-"""An IKE_SA that is there so long after it was to be rekeyed is so again."""
+"""An IKE_SA that still exists this long after its rekey was requested is rekeyed again."""
 _PLACES_ENOUGH = 2
-"""A ticket that so many can open is good until its helper comes by itself."""
+"""A ticket that this many standbys can decrypt is good until the agent's next regular fetch."""
 
 
 class Holding(msgspec.Struct, gc=False):
-    """One client, as of its last question."""
+    """A client's ticket as of its agent's last fetch."""
 
     about: PinholeKeepalive
     source: Endpoint
     destination: Endpoint
     keys: tuple[bytes, ...]
-    """Names of those that its ticket is sealed with."""
+    """The names of the keys with which the ticket is encrypted."""
     change: int
-    """The last one that its ticket has seen."""
+    """The change counter when the ticket was issued."""
     first_change: int
-    """The same of the first ticket of this IKE_SA."""
+    """The change counter when the first ticket for this IKE_SA was issued."""
     rekeyed_ns: int | None = None
 
 
 class TicketHolders:
-    """Each for as long as it is ours."""
+    """Remembers each client's last fetch for as long as we own the client."""
 
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
         self._holders: dict[ClientId, Holding] = {}
         self._change = 0
-        """Counts the changes of who can open tickets."""
+        """Counts the changes to the set of gateways that can decrypt our tickets."""
         self._revocation = 0
-        """The last of them in which somebody must not."""
+        """The change counter at the last revocation."""
         self._unlooked: deque[ClientId] = deque()
         self._has_told = False
-        """Anybody, since all were last begun with."""
+        """True if any agent was prompted in the current round."""
         self._repeated = 0
         self._due_ns: int | None = None
 
@@ -73,7 +74,7 @@ class TicketHolders:
         destination: Endpoint,
         keys: tuple[bytes, ...],
     ) -> None:
-        """A client got its answer: a ticket that is sealed with these keys, or none."""
+        """Record a fetch. `keys` names the ticket's keys, and is empty if no ticket was issued."""
         holding = Holding(about, source, destination, keys, self._change, self._change)
         known = self._holders.get(client)
         if known is not None and known.about.spis == about.spis:
@@ -81,8 +82,7 @@ class TicketHolders:
         self._holders[client] = holding
 
     def take_rekey(self, client: ClientId, *, now_ns: int) -> bool:
-        """True if a revoked gateway may have the IKE_SA of a client that has just fetched, and it is time to
-        replace that."""
+        """True if a client that has just fetched is due for an IKE_SA rekey because of a revocation."""
         holding = self._holders[client]
         if holding.first_change >= self._revocation:
             return False
@@ -92,7 +92,7 @@ class TicketHolders:
         return True
 
     def changed(self, *, is_revocation: bool = False, now_ns: int) -> None:
-        """Another gateway can open tickets from now on, or one must not."""
+        """Start a round of prompts, because a gateway has provided its first key or has been revoked."""
         self._change += 1
         if is_revocation:
             self._revocation = self._change
@@ -101,10 +101,10 @@ class TicketHolders:
         self._due_ns = now_ns
 
     def take_outdated(self, keys: Collection[bytes], *, now_ns: int) -> Iterator[tuple[ClientId, Holding]]:
-        """Who is to be told now.
+        """Yield the clients whose agents are to be prompted now.
 
         Args:
-            keys: names of those that tickets are sealed with by now.
+            keys: the names of the keys with which tickets are currently encrypted.
         """
         if self._due_ns is None or now_ns < self._due_ns:
             return
@@ -133,7 +133,7 @@ class TicketHolders:
         return self._due_ns
 
     def forget_gone(self) -> None:
-        """Called about each second. Looks at some, and at the others next time."""
+        """Forget clients that we no longer own, one batch per call. Call once a second."""
         for client in tuple(islice(self._holders, _LOOKED_AT_AT_ONCE)):
             holding = self._holders.pop(client)
             if client in self._replicator:

@@ -1,7 +1,8 @@
-"""The owner's side of tickets: gives them to clients that ask, sealed for gateways that may go on with them.
+"""The owner's side of tickets: issues them to client agents, encrypted for the standbys.
 
-No gateway is asked for a key before the first client wants a ticket. No ticket is kept here: a client says
-which edition it has, and the same state and keys make the same edition. Who has one is in holders.py.
+Standbys are asked for keys only once a client wants a ticket. Tickets are not stored here: the agent says
+which edition it has, and the same state and keys always give the same edition. holders.py tracks which
+clients have tickets.
 """
 
 from __future__ import annotations
@@ -43,14 +44,14 @@ from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
 
 GATEWAYS_MAX = 8
-"""For which a ticket is sealed."""
+"""The most standbys for which a ticket is encrypted."""
 
 _EDITION_KEY_BYTES = 32
 _S = 1_000_000_000
 _WANTED_NS = 300 * _S
-"""After a client wanted a ticket: helpers ask every minute."""
+"""How long keys are kept after the last fetch. Agents fetch every minute."""
 _CHOSEN_NS = 60 * _S
-"""So long the choice of gateways stays. Places that are free are filled sooner."""
+"""How long the choice of standbys is kept. Vacancies are filled sooner."""
 _ASK_AGAIN_NS = 1 * _S
 _ASK_AGAIN_MAX_NS = 60 * _S
 
@@ -66,7 +67,7 @@ class _Received(msgspec.Struct, frozen=True):
 
 
 class _Question:
-    """To a gateway that has yet to give a key, or another one."""
+    """A pending request for a gateway's first or next ticket key."""
 
     __slots__ = ("due_ns", "wait_ns")
 
@@ -76,7 +77,7 @@ class _Question:
 
 
 class TicketOffice:
-    """Tickets for our own clients."""
+    """Obtains keys from the standbys, and issues tickets for our own clients."""
 
     def __init__(
         self,
@@ -97,24 +98,25 @@ class TicketOffice:
         self._outbox = outbox
         self._entropy = entropy
         self._edition_key = b""
-        """Drawn when it is needed first."""
+        """Generated on first use."""
         self._wanted_ns: int | None = None
         """When a client last wanted a ticket."""
         self._chosen: tuple[GatewayName, ...] = ()
-        """The nearest first."""
+        """The standbys for tickets, nearest first."""
         self._chosen_ns: int | None = None
         self._keys: dict[GatewayName, _Received] = {}
         self._questions: dict[GatewayName, _Question] = {}
         self._unheard: dict[GatewayName, _Received] = {}
-        """Keys of the last gateways that fell silent: if all did, it may be we who are cut off."""
+        """Keys of the gateways that failed last. They are used if all have failed, since we may be the one
+        that is cut off."""
         self._lost: _Received | None = None
-        """Of the gateway that was lost last."""
+        """The key of the gateway that was lost last, kept for `gateway_failed`."""
         self._givers: dict[GatewayName, bytes] = {}
-        """All that ever gave a key, with the public key of their identity."""
+        """Every gateway that has given us a key, with the public key of its mesh identity."""
         self._holders = TicketHolders(replicator)
 
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
-        """Perhaps a client of ours wants a ticket."""
+        """Answer a datagram if it is an authentic `FetchTicket` from the agent of one of our clients."""
         about = datagram.about
         case = self._contexts.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
         if case is None or case.ike_sa.spis != about.spis:
@@ -134,11 +136,11 @@ class TicketOffice:
             self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
 
     def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
-        """A gateway gave us a key."""
+        """Store a ticket key that we requested."""
         identity = self._keyring.identity_of(sender)
         if identity is None or sender not in self._questions:
             return
-        # It may be another gateway than the last one of this name.
+        # The sender may have replaced a revoked gateway of the same name.
         self._drop_revoked(now_ns)
         self._questions.pop(sender, None)
         if sender not in self._keys:
@@ -148,12 +150,12 @@ class TicketOffice:
         self._givers[sender] = identity.signing_key
 
     def gateway_lost(self, name: GatewayName) -> None:
-        """It failed, left, or was expelled."""
+        """Stop issuing tickets for a gateway that failed, left or was expelled."""
         self._lost = self._keys.get(name)
         self.gateway_restarted(name)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
-        """Comes right after `gateway_lost`, also of one that was expelled."""
+        """Keep a failed gateway's key as a fallback. Call right after `gateway_lost`, also on expulsion."""
         if self._lost is not None:
             self._unheard[name], self._lost = self._lost, None
             if len(self._unheard) > GATEWAYS_MAX:
@@ -161,14 +163,14 @@ class TicketOffice:
         self._drop_revoked(now_ns)
 
     def gateway_restarted(self, name: GatewayName) -> None:
-        """It can open nothing any more."""
+        """Drop the key of a gateway that can no longer decrypt its tickets."""
         self._keys.pop(name, None)
         self._unheard.pop(name, None)
         self._questions.pop(name, None)
         self._chosen = tuple(each for each in self._chosen if each != name)
 
     def look_around(self, *, now_ns: int) -> None:
-        """Called about each second. One that was lost long ago may be revoked, and others may have come."""
+        """Check for revocations, also of long-lost gateways, and fill vacancies. Call once a second."""
         self._drop_revoked(now_ns)
         self._holders.forget_gone()
         if self._wanted_ns is not None and len(self._chosen) < GATEWAYS_MAX:
@@ -176,7 +178,7 @@ class TicketOffice:
             self._ask_for_keys(now_ns)
 
     def tick(self, *, now_ns: int) -> None:
-        """Tells of better tickets, and asks for keys, as long as anybody wants tickets."""
+        """Prompt agents with outdated tickets, and request keys for as long as any client wants tickets."""
         self._tell_outdated(now_ns)
         if self._wanted_ns is None:
             return
@@ -200,7 +202,7 @@ class TicketOffice:
         return earliest(self._wanted_ns + _WANTED_NS, self._holders.next_deadline_ns(), *asking_ns)
 
     def _drop_revoked(self, now_ns: int) -> None:
-        """Gateways that gave keys, and whose identities count no more."""
+        """Drop the keys of gateways whose mesh identities are no longer valid, and have tickets replaced."""
         for name, signing_key in tuple(self._givers.items()):
             identity = self._keyring.identity_of(name)
             if identity is None or identity.signing_key != signing_key:
@@ -218,7 +220,7 @@ class TicketOffice:
                 self._outbox.do(SendIke(source=holding.destination, destination=holding.source, data=data))
 
     def _choose(self, now_ns: int) -> None:
-        """For which gateways tickets are sealed, and whom to ask for a key."""
+        """Choose the standbys for tickets if the choice has expired, and request missing keys."""
         if self._chosen_ns is None or now_ns - self._chosen_ns >= _CHOSEN_NS:
             self._chosen_ns = now_ns
             self._chosen = self._nearest()
@@ -233,7 +235,7 @@ class TicketOffice:
                 self._questions[name] = _Question(now_ns)
 
     def _nearest(self) -> tuple[GatewayName, ...]:
-        """Gateways that may take clients: of each zone the nearest, then the second ones, and so on."""
+        """Select standbys across zones: the nearest of each zone, then the second nearest, and so on."""
         able = [
             name
             for name in self._peers.live()
@@ -254,7 +256,7 @@ class TicketOffice:
     def _issue(
         self, owned: OwnedRecord, fetch: FetchTicket, *, version: int, now_ns: int
     ) -> tuple[Issued, tuple[bytes, ...]]:
-        """A ticket, or why there is none; and the names of the keys that it is sealed with."""
+        """Build the answer to a fetch, a ticket or a refusal, and list the names of the keys used."""
         owner = mark_of(self._me.gateway)
         places: list[Place] = []
         received: list[_Received] = []
@@ -289,7 +291,7 @@ class TicketOffice:
         return issued, tuple(key.name for key in keys[:count])
 
     def _sealing_keys(self) -> Mapping[GatewayName, _Received]:
-        """The nearest gateway first."""
+        """The keys with which to encrypt tickets, that of the nearest gateway first."""
         return {name: self._keys[name] for name in self._chosen if name in self._keys} or self._unheard
 
 
@@ -298,12 +300,13 @@ def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
 
 
 def _may_be_rekeyed(case: ClientContext) -> bool:
-    """False while a client waits for an answer on its IKE_SA, or has yet to say whose it is."""
+    """False while the client awaits a response on its IKE_SA, or its ownership is contested."""
     return not case.has_question and not case.is_contested
 
 
 def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:
-    """Of the CHILD_SA under which the client sends with this SPI; None if its keys are not known here."""
+    """The agent channel's key, derived from the CHILD_SA with this inbound SPI; None if its keys are
+    unknown."""
     state = owned.record.state
     child = next((child for child in state.children if child.inbound_spi == inbound_spi), None)
     ike_sa = next((each for each in state.ike_sas if child is not None and each.spis == child.ike_spis), None)

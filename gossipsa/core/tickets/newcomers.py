@@ -1,17 +1,18 @@
-"""Where there are no copies: whoever has a client that did not connect there says so to all others.
+"""In a mesh without copies, announces to all gateways each client that did not connect here directly.
 
-With copies, a replica finds out when two gateways believe that they serve one client, and tells them. Without
-any, two would go on believing it for ever:
+Normally a replica notices when two gateways serve the same client, and notifies them. Without replicas, these
+conflicts would never be resolved:
 
-- Both took the client by its ticket, in two parts of a mesh. They know to tell its former owner, nobody else.
-  If the later one died, the first one calls the client back when that has begun anew.
-- gossipsa began anew beside an IKE daemon that had gone on with the client. No record came back, and so the
-  client has a new id. A gateway from which it was taken, and which stood still, knows it by another one. It
-  finds the client by IKE_SA, or by digests of the peer, since the IKE_SA may have been rekeyed.
-- The same, while another gateway calls the client by its ticket, and so by the id that it had. That one gives
-  way: the client is served.
+- Two gateways took the client over by its ticket, on different sides of a partition. Each would notify only
+  the former owner. If the later one has died, the earlier one reclaims the client when the later one
+  restarts.
+- gossipsa restarted while the IKE daemon kept serving the client. No record was returned, so the client has a
+  new ID. A stalled former owner still knows it by the old ID. That gateway matches the client by its IKE_SA
+  or, since that may have been rekeyed, by digests of the peer.
+- After such a restart, another gateway is redirecting the client by its ticket, under the old ID. That
+  gateway yields, because the client is being served.
 
-Each gateway is told when it is met, of all that have come, and then of each that comes.
+A gateway is sent all such clients when it joins, and then each new one.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _REPEAT_NS = 1_000_000_000
 
 
 class Newcomers(FailoverComponent):
-    """Tells of our own, and hears of those of others."""
+    """Announces our own such clients, and checks other gateways' announcements for conflicts."""
 
     def __init__(
         self,
@@ -54,17 +55,17 @@ class Newcomers(FailoverComponent):
         self._connections = connections
         self._reclaim = calls_back
         self._ends_ns: int | None = None
-        """When there is nothing more to find."""
+        """When the IKE daemon will have reported all clients from before our start."""
         self._found: dict[ClientId, None] = {}
         self._untold: dict[GatewayName, dict[ClientId, None]] = {}
-        """By gateway, those of `_found`."""
+        """For each gateway, the clients whose announcement it has not acknowledged."""
         self._bare: dict[ClientId, None] = {}
-        """Those that were told of by their IKE_SA alone: the IKE daemon has yet to tell what lies behind
-        them, and never does of one that is elsewhere."""
+        """Clients announced by their IKE_SA alone, because the IKE daemon has not reported their networks
+        yet. It never does for a client that has moved elsewhere."""
         self._due_ns = 0
 
     def connected(self, client: ClientId, *, now_ns: int) -> None:
-        """The IKE daemon has told of a client that is new to us."""
+        """Announce a client that the IKE daemon has newly reported, if it may predate this instance."""
         if self._replicator.keeps_copies:
             return
         if self._ends_ns is None:
@@ -75,8 +76,11 @@ class Newcomers(FailoverComponent):
             self._tell_all(client)
 
     def came(self, client: ClientId) -> None:
-        """A client is ours under a new epoch. One that was found again by its ticket has its old id, and
-        whoever has it under another one may have told us before."""
+        """Announce a client that we own under a new epoch, if it was recovered from its ticket.
+
+        Such a client has its old ID, and a gateway that serves it under another ID may have announced that
+        too early for us to compare.
+        """
         case = self._contexts.ours(client)
         if self._replicator.keeps_copies or case is None or case.installed.found_ns is None:
             return
@@ -91,7 +95,7 @@ class Newcomers(FailoverComponent):
                 self._untold.setdefault(name, {})[client] = None
 
     def gateway_joined(self, name: GatewayName) -> None:
-        """It was unknown, failed or gone."""
+        """Announce our found and taken-over clients to a gateway that is new or has returned."""
         if self._replicator.keeps_copies:
             return
         self._found = {client: None for client in self._found if client in self._replicator}
@@ -99,13 +103,16 @@ class Newcomers(FailoverComponent):
             self._untold[name] = dict(self._found)
         for case in self._contexts.all_ours():
             if case.record.former_owners:
-                # Whoever lived when it came was told then.
+                # Gateways that were live at the time of the takeover were notified then.
                 # mark: ticket-owners-meet
                 self._announcer.tell(name, case.client)
 
     def gateway_restarted(self, other: GatewayInstance, *, now_ns: int) -> None:
-        """Its earlier boot may have called clients by their tickets after we did, and told nobody. Those that
-        have had no new IKE_SA since are called back, unless they are heard."""
+        """Reclaim clients that the gateway's previous instance may have redirected by ticket after we did.
+
+        It may have died before announcing that. Clients that have a new IKE_SA, or whose packets still reach
+        us, are not reclaimed.
+        """
         for case in self._contexts.all_ours() if not self._replicator.keeps_copies else ():
             taken = case.whereabouts.taken
             if (
@@ -118,7 +125,7 @@ class Newcomers(FailoverComponent):
                 self._reclaim.left_to_us(case.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
-        """Tells those who live, until they have heard it."""
+        """Repeat announcements to live gateways until they are acknowledged."""
         if not (self._untold or self._bare) or now_ns < self._due_ns:
             return
         self._due_ns = now_ns + _REPEAT_NS
@@ -129,9 +136,9 @@ class Newcomers(FailoverComponent):
                 self._tell_all(client)
         for name, clients in tuple(self._untold.items()):
             if not self._peers.is_live(name):
-                # It is met again.
+                # The gateway is sent everything again when it rejoins.
                 clients.clear()
-            # Its level is known a moment after it was met.
+            # A gateway's protocol level is known only shortly after it joins.
             told = self._describe(clients) if self._peers.level(name) >= TellOfFound.NEW_AT else ()
             if told:
                 self._outbox.send(name, TellOfFound(clients=told))
@@ -142,7 +149,7 @@ class Newcomers(FailoverComponent):
         return self._due_ns if self._untold or self._bare else None
 
     def hear(self, sender: GatewayInstance, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
-        """What another gateway says."""
+        """Handle another gateway's announcement, or its acknowledgement of ours."""
         if isinstance(message, AcknowledgeFound):
             untold = self._untold.get(sender.gateway, {})
             for client in message.clients:
@@ -157,7 +164,8 @@ class Newcomers(FailoverComponent):
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
 
     def _describe(self, clients: dict[ClientId, None]) -> tuple[TicketClient, ...]:
-        """The first of them; those that are gone are left out for good."""
+        """Describe as many clients as fit in a message, and remove those that we no longer own from
+        `clients`."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
             case = self._contexts.ours(client)
@@ -180,7 +188,8 @@ class Newcomers(FailoverComponent):
         return tuple(told)
 
     def _give_way(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
-        """Perhaps the client has brought us a ticket that an earlier boot of that gateway wrote."""
+        """Abort our takeover if it uses a ticket that the sender's previous instance issued for this
+        client."""
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
             return
@@ -189,7 +198,7 @@ class Newcomers(FailoverComponent):
         self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
-        """Perhaps we have the client too."""
+        """Start conflict resolution if we also serve the announced client, under another ID."""
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)
         for client in dict.fromkeys((*(() if same is None else (same,)), *index.with_any_key(found.peer))):
@@ -206,7 +215,7 @@ class Newcomers(FailoverComponent):
                 ike_sa.message_id_initiator,
                 case.record.epoch,
             ):
-                # Each side takes a message ID once: the gateway that asked the client more had it later.
+                # Message IDs are used once, so the gateway with the higher one served the client later.
                 self._untold.setdefault(sender.gateway, {})[client] = None
                 self._due_ns = now_ns
                 continue

@@ -1,15 +1,15 @@
-"""The other gateways' side of tickets: when a client's gateway is dead, the client is asked for its ticket.
+"""The standby's side of tickets: asks a dead gateway's clients for their tickets, and takes them over.
 
-A ticket becomes a copy of the client's record, and the client is taken over as one with a copy: with the
-same questions to the dead gateway's IKE daemon and to all other gateways, and the client's own answer. But
-nobody has numbers of its keys: nothing is sent before they are replaced.
+A ticket is turned into a copy of the client's record, and the normal takeover follows: liveness probes, a
+claim from all other gateways, and the client's confirmation. A ticket grants no sequence numbers, so no ESP
+is sent until the CHILD_SAs are rekeyed.
 
-What a stranger can have of us, by what he sends:
+What an unauthenticated sender can make this gateway do:
 
-    knocks in anybody's name    an answer no longer than the question
-    any ticket, any cookie      one hash, no answer
-    a forged ticket             a hash and a look for the name of a key; the answer is short
-    a stolen or replayed ticket one signature is checked, at most RESUMES_A_SECOND_MAX in a second
+    `StandBy` for any client        one reply, no longer than the request
+    a ticket with a wrong cookie    one hash, no reply
+    a forged ticket                 one hash, one key lookup, and a short reply
+    a stolen or replayed ticket     one signature check, at most RESUMES_A_SECOND_MAX times a second
 """
 
 from __future__ import annotations
@@ -50,26 +50,26 @@ from gossipsa.core.timers import Timers
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
 
 RESUMES_A_SECOND_MAX = 800
-"""Tickets that are opened: some 0.25 s of work."""
+"""Tickets decrypted per second: about 0.25 s of work."""
 
 _MS = 1_000_000
 _S = 1_000 * _MS
 _COOKIE_KEY_BYTES = 32
 _COOKIE_NS = 20 * _S
-"""A cookie holds for the rest of this time, and as long again."""
+"""The length of a cookie's time slot. A cookie is valid in its own slot and the next."""
 _ASKED_NS = (0, 300 * _MS, 1 * _S, 3 * _S)
-"""After a death, when clients are asked for their tickets. Later they are as often as they knock."""
+"""When clients are asked for tickets after their owner's death. Later, each `StandBy` triggers a request."""
 _WITH_COPIES_NS = 5 * _S
-"""So much later those are asked of whom others have copies: they are served by then, and say so."""
+"""Extra delay for clients that have replicas. By then they have normally failed over, and report that."""
 _ASKED_AT_ONCE = 256
 _UNDECIDED_NS = 60 * _S
-"""So long a client waits for the word on its gateway's IKE daemon."""
+"""How long a record made from a ticket waits for the result of the liveness probes."""
 _RETURNED_NS = 5 * _S
-"""So long for the word of a gateway that began anew."""
+"""How long such a record waits for a restarted owner to report whether it has the client."""
 
 
 class HeardOfTicket(Input, frozen=True):
-    """A client's helper says something about tickets."""
+    """A ticket datagram arrived from a client agent."""
 
     source: Endpoint
     destination: Endpoint
@@ -77,7 +77,7 @@ class HeardOfTicket(Input, frozen=True):
 
 
 class BroughtTickets:
-    """Asks for tickets, and makes records of them."""
+    """Asks client agents for their tickets, and turns the tickets into records."""
 
     def __init__(
         self,
@@ -103,27 +103,30 @@ class BroughtTickets:
         self._outbox = outbox
         self._entropy = entropy
         self._cookie_key = b""
-        """Drawn when it is needed first."""
+        """Generated on first use."""
         self._rounds: Timers[tuple[GatewayName, bool, int]] = Timers()
-        """By dead gateway, whether clients have copies, and how often they were asked."""
+        """Rounds of requests, by dead gateway, whether the clients have copies, and round number."""
         self._to_ask: deque[Where] = deque()
         self._brought: dict[ClientId, int] = {}
-        """Whose records here were made of tickets, and until when they are kept for nothing."""
+        """Clients whose records were made from tickets, and when each record expires if unused."""
         self._refused = RareReport("ticket-refused", outbox)
         self._second = 0
         self._opened = 0
-        """In this second."""
+        """Tickets presented in the current second."""
 
-    # Who is dead
+    # Membership changes
 
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
-        """Clients of which nobody has a copy are asked ahead of the verdict, so that their tickets are here
-        by then. If it is wrong, it has cost them a datagram."""
+        """Ask a suspected gateway's clients that have no replicas for their tickets.
+
+        The tickets are then here when the gateway is declared dead. A false suspicion costs each client one
+        datagram.
+        """
         if self._may_ask(name):
             self._ask_in(name, has_copies=False, turn=0, now_ns=now_ns)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
-        """All its clients are asked."""
+        """Ask all clients of a dead gateway for their tickets."""
         if self._may_ask(name):
             for has_copies in (False, True):
                 self._ask_in(name, has_copies=has_copies, turn=0, now_ns=now_ns)
@@ -132,7 +135,7 @@ class BroughtTickets:
         return self._standing_by.has_any_of(name) and self._given_keys.owner_of(mark_of(name)) is not None
 
     def gateway_alive(self, name: GatewayName) -> None:
-        """It serves its clients."""
+        """Stop asking for the tickets of a gateway that is alive after all."""
         for has_copies in (False, True):
             for turn in range(len(_ASKED_NS)):
                 self._rounds.cancel((name, has_copies, turn))
@@ -145,7 +148,7 @@ class BroughtTickets:
         return now_ns if self._to_ask else self._rounds.next_deadline_ns()
 
     def tick(self, *, now_ns: int) -> None:
-        """Asks those whose turn it is, some at a time."""
+        """Send the next batch of due ticket requests."""
         for name, has_copies, turn in self._rounds.pop_due(now_ns):
             self._to_ask.extend(self._standing_by.of(name, with_copies=has_copies))
             if turn + 1 < len(_ASKED_NS):
@@ -157,8 +160,7 @@ class BroughtTickets:
                 self._ask(standing, now_ns)
 
     def forget_superfluous(self, *, now_ns: int) -> None:
-        """Called about each second. A client that is not taken over needs no record here: its gateway lives
-        after all, or the IKE daemon there does."""
+        """Drop records made from tickets whose owner or its IKE daemon is alive. Call once a second."""
         for client, until_ns in tuple(self._brought.items()):
             kept = self._store.peek(client)
             if kept is None or kept.sequence != BROUGHT:
@@ -168,21 +170,22 @@ class BroughtTickets:
             elif self._is_served_by(kept.owner, kept.epoch.boot) or now_ns >= until_ns:
                 self._store.drop(client, kept.epoch)
             elif self._peers.is_alive(kept.owner):
-                # Another boot: it says soon whether it has the client.
+                # The owner has restarted, and will soon report whether it has the client.
                 self._brought[client] = min(until_ns, now_ns + _RETURNED_NS)
 
     def forget_all(self, *, now_ns: int) -> None:
-        """We were revoked: no client comes here by a ticket that it brought before."""
+        """Drop all records made from tickets, because this gateway was revoked."""
         for client in self._brought:
             kept = self._store.peek(client)
             if kept is not None and kept.sequence == BROUGHT:
                 self._coordinator.takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
         self._brought.clear()
 
-    # What clients say
+    # Messages from client agents
 
     def stand_by(self, message: StandBy, event: HeardOfTicket, *, now_ns: int) -> None:
-        """A client knocks, and is asked at once if its gateway is gone, or does not know it."""
+        """Handle a keepalive. Ask for the ticket at once if the owner is gone, or does not know the
+        client."""
         about = event.datagram.about
         standing = self._standing_by.hear(
             message, about, source=event.source, destination=event.destination, now_ns=now_ns
@@ -194,7 +197,7 @@ class BroughtTickets:
             self._ask(standing, now_ns)
 
     def resume(self, message: Resume, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:
-        """A client brings its ticket. Returns the client if its record is new here."""
+        """Verify a presented ticket, and start the takeover. Returns the client if its record is new here."""
         about = event.datagram.about
         if not self._is_cookie(message.cookie, about, event.source, now_ns):
             return None
@@ -217,7 +220,7 @@ class BroughtTickets:
         return record.client if is_new else None
 
     def _take(self, record: ClientRecord, now_ns: int) -> tuple[Result, bool]:
-        """What becomes of a client, and whether its record is new here."""
+        """Store the record and start the takeover. Returns the result, and whether the record is new here."""
         client = record.client
         if client in self._replicator or self._coordinator.state_of(client) is not None:
             return Result.CALLING, False
@@ -236,12 +239,12 @@ class BroughtTickets:
         return Result.CALLING, newest is record
 
     def _is_served_by(self, owner: GatewayName, boot: bytes) -> bool:
-        """True if the boot that owned a client lives."""
+        """True if this instance of the owner is alive."""
         holder = self._peers.holder(owner)
         return holder is not None and holder.boot == boot and self._peers.is_alive(owner)
 
     def _is_known(self, about: PinholeKeepalive) -> bool:
-        """True if the client is served here, or there is a copy that is as good as its ticket."""
+        """True if we serve the client or have its copy, so that its ticket is not needed."""
         if self._store.of_ike_sa(about.spis) is not None:
             return True
         return self._replicator.index.with_inbound_spi(about.esp_spi) is not None

@@ -1,7 +1,7 @@
-"""Clients that want to be asked for their tickets if the gateway that serves them dies.
+"""Tracks the clients whose agents want to be asked for their tickets if their owner dies.
 
-Nothing is known of them but where they knocked from, and what they said: each is forgotten soon after its
-last knock. Their number is bounded by how many knocks a second are heard.
+All that is known of such a client is its last `StandBy` keepalive and where that came from. Entries expire
+soon after the last keepalive, so the rate limit on keepalives bounds their number.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
 
 STANDING_BY_MAX = 65_536
-"""As many as can be heard (`daemon.ike_messages.KNOCKS_A_SECOND_MAX`) before they are forgotten."""
+"""As many as the rate limit (`KNOCKS_A_SECOND_MAX`) admits before the first entries expire."""
 
 Where = tuple[Endpoint, IkeSpis]
-"""One connection of one client."""
+"""Identifies one connection of one client: its endpoint and IKE_SA."""
 
 
 class Standing(msgspec.Struct, frozen=True, gc=False):
-    """A client that stands by."""
+    """A client's last `StandBy` keepalive."""
 
     about: PinholeKeepalive
     source: Endpoint
     destination: Endpoint
-    """Where it knocked: our own address."""
+    """Our own endpoint, at which the keepalive arrived."""
     owner: bytes
-    """Mark of its gateway."""
+    """The mark of the client's owner (`mark_of`)."""
     has_copies: bool
     heard_ns: int
 
@@ -42,12 +42,12 @@ class Standing(msgspec.Struct, frozen=True, gc=False):
 
 
 class StandingBy:
-    """All of them; who knocked last is last."""
+    """All clients that send us `StandBy`, ordered by their last keepalive, oldest first."""
 
     def __init__(self) -> None:
         self._clients: OrderedDict[Where, Standing] = OrderedDict()
         self._of: dict[bytes, dict[Where, None]] = {}
-        """By the mark of their gateway."""
+        """The clients by the mark of their owner."""
 
     def __len__(self) -> int:
         return len(self._clients)
@@ -63,7 +63,7 @@ class StandingBy:
         return bool(self._of) and mark_of(owner) in self._of
 
     def of(self, owner: GatewayName, *, with_copies: bool) -> Iterator[Where]:
-        """Those of a gateway of whom other gateways have copies, or have none."""
+        """The clients of a gateway that have replicas or, if `with_copies` is False, those that have none."""
         for where in self._of.get(mark_of(owner), {}):
             if self._clients[where].has_copies == with_copies:
                 yield where
@@ -77,7 +77,7 @@ class StandingBy:
         destination: Endpoint,
         now_ns: int,
     ) -> Standing:
-        """A client knocks. With too many, it is answered and not remembered."""
+        """Record a keepalive, and return its entry. If the table is full, the entry is not stored."""
         standing = Standing(about, source, destination, message.owner, message.has_copies, now_ns)
         self._forget(standing.where)
         if len(self._clients) < STANDING_BY_MAX:
@@ -86,7 +86,7 @@ class StandingBy:
         return standing
 
     def forget_old(self, *, now_ns: int) -> None:
-        """Called about each second."""
+        """Expire the clients that have stopped sending keepalives. Call once a second."""
         while self._clients:
             where, standing = next(iter(self._clients.items()))
             if now_ns < standing.heard_ns + OPEN_NS:

@@ -1,5 +1,4 @@
-"""Both sides of tickets as one part of the core: what helpers and other gateways say is handed to whom it
-concerns."""
+"""Routes messages from client agents and gateways to the owner's side or the standby's side of tickets."""
 
 from __future__ import annotations
 
@@ -28,7 +27,7 @@ class Tickets:
     """Issues tickets to our own clients, and resumes those of dead gateways.
 
     Args:
-        given_keys, standing_by: shared with those who watch over other gateways.
+        given_keys, standing_by: shared with the components that monitor other gateways.
     """
 
     def __init__(
@@ -72,7 +71,7 @@ class Tickets:
         )
 
     def handle(self, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:
-        """A helper said something. Returns the client whose record is new here, if there is one."""
+        """Handle a datagram from a client agent. Returns the client if it added a new record here."""
         datagram = event.datagram
         if datagram.kind is FetchTicket:
             self._office.hear(datagram, event.source, event.destination, now_ns=now_ns)
@@ -85,7 +84,7 @@ class Tickets:
         return None
 
     def hear(self, sender: GatewayInstance, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
-        """What another gateway says."""
+        """Handle another gateway's request for a ticket key, or its answer to ours."""
         if isinstance(message, GiveTicketKey):
             self._office.hear_key(sender.gateway, message, now_ns=now_ns)
             return
@@ -100,13 +99,13 @@ class Tickets:
         self._brought.gateway_suspected(name, now_ns=now_ns)
 
     def gateway_lost(self, name: GatewayName) -> None:
-        """Failed, left, or expelled."""
+        """Handle a gateway that failed, left or was expelled."""
         self._office.gateway_lost(name)
         if name not in self._keyring:
             self._given_keys.forget(name)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
-        """Comes after `gateway_lost`."""
+        """Ask a dead gateway's clients for their tickets. Call after `gateway_lost`."""
         self._office.gateway_failed(name, now_ns=now_ns)
         self._brought.gateway_failed(name, now_ns=now_ns)
 
@@ -114,11 +113,11 @@ class Tickets:
         self._office.gateway_restarted(name)
 
     def resume_nobody(self) -> None:
-        """Others' clients are not ours to take any more."""
+        """Stop accepting tickets, by forgetting the keys that decrypt them."""
         self._given_keys.forget_all()
 
     def tick(self, *, now_ns: int) -> None:
-        """Whatever is due."""
+        """Send the due key requests, prompts and ticket requests."""
         self._office.tick(now_ns=now_ns)
         self._brought.tick(now_ns=now_ns)
 
@@ -126,7 +125,7 @@ class Tickets:
         return earliest(self._office.next_deadline_ns(), self._brought.next_deadline_ns(now_ns=now_ns))
 
     def forget_old(self, *, now_ns: int) -> None:
-        """Called about each second."""
+        """Expire keys, keepalives and unused records, and check for revocations. Call once a second."""
         self._office.look_around(now_ns=now_ns)
         self._given_keys.forget_old(now_ns=now_ns)
         if self._keyring.own_refusal() is not None:
