@@ -29,7 +29,7 @@ class Advertisements(AddressComponent):
         self._paths = paths
         self._postponed_ns: dict[GatewayName, int] = {}
         """By gateway, until when its message waits for a client's answer."""
-        self._to_tell: dict[GatewayName, None] = {}
+        self._recipients: dict[GatewayName, None] = {}
         self._has_changed = False
         self._turn = 0
         """Round-robin index of the live gateway that gets the periodic repeat."""
@@ -40,7 +40,7 @@ class Advertisements(AddressComponent):
 
     def tell(self, name: GatewayName) -> None:
         """Queue an advertisement to one gateway."""
-        self._to_tell[name] = None
+        self._recipients[name] = None
 
     def review(self) -> None:
         """Repeat the advertisement to one gateway, or to all if a standby list changed. Call once a
@@ -77,21 +77,21 @@ class Advertisements(AddressComponent):
         """Send the queued advertisements."""
         if self._has_changed:
             self._has_changed = False
-            self._to_tell.update(dict.fromkeys(self._peers.live()))
+            self._recipients.update(dict.fromkeys(self._peers.live()))
             self.place_copies()
-        if not self._to_tell:
+        if not self._recipients:
             return
         waiting, self._postponed_ns = self._postponed_ns, {}
         for name in self._rivals_awaiting_answers():
             until_ns = waiting.get(name, now_ns + _ANSWER_NS)
-            if name in self._to_tell and now_ns < until_ns:
+            if name in self._recipients and now_ns < until_ns:
                 # mark: address-failback-postponed
                 self._postponed_ns[name] = until_ns
-        names = [name for name in self._to_tell if name not in self._postponed_ns]
-        self._to_tell = dict.fromkeys(self._postponed_ns)
+        names = [name for name in self._recipients if name not in self._postponed_ns]
+        self._recipients = dict.fromkeys(self._postponed_ns)
         if not names:
             return
-        message = self._all_that_is_ours(now_ns)
+        message = self._advertisement(now_ns)
         for name in names:
             if name != self._me.gateway and self._peers.level(name) >= TellAddresses.NEW_AT:
                 self._outbox.send(name, message)
@@ -108,7 +108,7 @@ class Advertisements(AddressComponent):
             if is_redirecting and not self._clients.has_any(known.address):
                 yield from known.claims
 
-    def _all_that_is_ours(self, now_ns: int) -> TellAddresses:
+    def _advertisement(self, now_ns: int) -> TellAddresses:
         return TellAddresses(
             held=tuple(
                 AddressClaim(

@@ -21,7 +21,7 @@ from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
 
 _WITNESSES = 2
-_QUESTIONS_A_VETO = 3
+_PROBES_PER_VETO = 3
 """How often an IKE daemon that answers is probed during the time for which one answer vetoes a takeover."""
 
 
@@ -112,7 +112,7 @@ class Election(AddressComponent):
             return
         if verdict is IkeVerdict.ANSWERS and known.is_dead and (wait_ns := self._priority.wait_ns(known)):
             # Turns count from the end of a veto, which earlier standbys may notice one probe later.
-            known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _QUESTIONS_A_VETO
+            known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _PROBES_PER_VETO
         # If no gateway has died, no client is waiting, and asking early gains nothing.
         is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)

@@ -31,11 +31,11 @@ OPEN_NS = 1_000 * _MS
 _UNANSWERED_NS = 1_000 * _MS
 """How long to probe before trusting membership instead. An unreachable standby is noticed within this
 time."""
-_APART_NS = 20 * _MS
+_PROBE_INTERVAL_NS = 20 * _MS
 """Minimum interval between probes of one path. Many clients may share an endpoint, and one probe serves
 all."""
-_WAYS_MAX = 65_536
-_TELL_APART_NS = 100 * _MS
+_PATHS_MAX = 65_536
+_LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 """Minimum interval between `ListenForClients` updates. Most clients answer the probe sooner."""
 _LISTEN_NS = 60_000 * _MS
 """How long to listen after the last probe. A client that is silent for this long is gone."""
@@ -85,9 +85,9 @@ class PathProbes:
         self._last_opened_ns: dict[IpAddress, int] = {}
         """By service address, when a path from it last opened."""
         self._callable: dict[IkeSpis, None] = {}
-        self._to_tell: dict[IpAddress, None] = {}
+        self._listen_changed: dict[IpAddress, None] = {}
         """Addresses whose set of awaited clients has changed since the driver was last told."""
-        self._told_ns = -_TELL_APART_NS
+        self._listen_updated_ns = -_LISTEN_UPDATE_INTERVAL_NS
         self._now_ns = 0
 
     def advance(self, now_ns: int) -> None:
@@ -112,14 +112,14 @@ class PathProbes:
 
     def test(self, local: Endpoint, remote: Endpoint, spis: IkeSpis) -> tuple[bytes, ...]:
         """Return the probe to send now, if any, and register the IKE_SA as waiting for the path."""
-        way = (local, remote)
-        test = self._tests.get(way)
+        path = (local, remote)
+        test = self._tests.get(path)
         if test is None:
-            if len(self._tests) >= _WAYS_MAX:
+            if len(self._tests) >= _PATHS_MAX:
                 del self._tests[next(iter(self._tests))]
-            test = self._tests[way] = _Test(self._entropy)
+            test = self._tests[path] = _Test(self._entropy)
         test.waiting[spis] = None
-        is_tried = test.sent_ns is not None and self._now_ns - test.sent_ns < _APART_NS
+        is_tried = test.sent_ns is not None and self._now_ns - test.sent_ns < _PROBE_INTERVAL_NS
         if is_tried or not self._is_here(local.address):
             return ()
         test.sent_ns = self._now_ns
@@ -130,36 +130,36 @@ class PathProbes:
 
     def _await(self, address: IpAddress, test: _Test) -> None:
         if test.awaited_ns is None:
-            self._to_tell[address] = None
+            self._listen_changed[address] = None
         test.awaited_ns = self._now_ns
 
     def hear(self, header: Header, data: bytes, *, source: Endpoint, destination: Endpoint) -> None:
         """Open or refresh a path when an IKE message arrives on it."""
-        way = (destination, source)
-        test = self._tests.get(way)
+        path = (destination, source)
+        test = self._tests.get(path)
         if test is None:
-            if way in self._opened_ns:
-                self._opened_ns[way] = self._now_ns
+            if path in self._opened_ns:
+                self._opened_ns[path] = self._now_ns
             return
         # A response counts only if it answers our probe. Any request from the client counts.
         if header.is_response and not is_sign_of_life(data, spi_i=test.spi):
             return
-        self._open(way, test)
+        self._open(path, test)
 
     def hear_packet(self, *, source: Endpoint, destination: Endpoint) -> None:
         """Open a path that is being probed, because a packet from the client arrived on it."""
-        way = (destination, source)
-        test = self._tests.get(way)
+        path = (destination, source)
+        test = self._tests.get(path)
         if test is not None:
-            self._open(way, test)
+            self._open(path, test)
 
-    def _open(self, way: Way, test: _Test) -> None:
-        del self._tests[way]
+    def _open(self, path: Way, test: _Test) -> None:
+        del self._tests[path]
         if test.awaited_ns is not None:
-            self._to_tell[way[0].address] = None
-        self._opened_ns.pop(way, None)
-        self._opened_ns[way] = self._last_opened_ns[way[0].address] = self._now_ns
-        if len(self._opened_ns) > _WAYS_MAX:
+            self._listen_changed[path[0].address] = None
+        self._opened_ns.pop(path, None)
+        self._opened_ns[path] = self._last_opened_ns[path[0].address] = self._now_ns
+        if len(self._opened_ns) > _PATHS_MAX:
             del self._opened_ns[next(iter(self._opened_ns))]
         self._callable.update(test.waiting)
 
@@ -176,10 +176,12 @@ class PathProbes:
 
     def address_left(self, address: IpAddress) -> None:
         """Forget all paths of an address that the host no longer has."""
-        self._tests = {way: test for way, test in self._tests.items() if way[0].address != address}
-        self._to_tell[address] = None
+        self._tests = {path: test for path, test in self._tests.items() if path[0].address != address}
+        self._listen_changed[address] = None
         self._last_opened_ns.pop(address, None)
-        self._opened_ns = {way: at_ns for way, at_ns in self._opened_ns.items() if way[0].address != address}
+        self._opened_ns = {
+            path: at_ns for path, at_ns in self._opened_ns.items() if path[0].address != address
+        }
 
     def take_callable(self) -> tuple[IkeSpis, ...]:
         """The IKE_SAs whose redirects should be sent or probed again now, since the last call."""
@@ -193,18 +195,18 @@ class PathProbes:
         for (local, _), test in self._tests.items():
             if test.awaited_ns is not None and self._now_ns - test.awaited_ns >= _LISTEN_NS:
                 test.first_ns = test.awaited_ns = None
-                self._to_tell[local.address] = None
+                self._listen_changed[local.address] = None
 
     def next_deadline_ns(self) -> int | None:
-        return self._told_ns + _TELL_APART_NS if self._to_tell else None
+        return self._listen_updated_ns + _LISTEN_UPDATE_INTERVAL_NS if self._listen_changed else None
 
     def take_awaited(self) -> dict[IpAddress, tuple[IpAddress, ...]]:
         """The client addresses to listen for, for each service address whose set has changed."""
-        if not self._to_tell or self._now_ns < self._told_ns + _TELL_APART_NS:
+        if not self._listen_changed or self._now_ns < self._listen_updated_ns + _LISTEN_UPDATE_INTERVAL_NS:
             return {}
-        self._told_ns = self._now_ns
-        found: dict[IpAddress, dict[IpAddress, None]] = {address: {} for address in self._to_tell}
-        self._to_tell = {}
+        self._listen_updated_ns = self._now_ns
+        found: dict[IpAddress, dict[IpAddress, None]] = {address: {} for address in self._listen_changed}
+        self._listen_changed = {}
         for (local, remote), test in self._tests.items():
             if test.awaited_ns is not None and local.address in found:
                 found[local.address][remote.address] = None

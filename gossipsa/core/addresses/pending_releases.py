@@ -39,21 +39,21 @@ class PendingReleases(AddressComponent):
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._ends_ns: dict[IpAddress, int] = {}
-        self._look_ns = 0
+        self._poll_ns = 0
         self._released: dict[GatewayName, _Released] = {}
 
     def begin(self, address: IpAddress, *, now_ns: int) -> None:
         self._ends_ns.setdefault(address, now_ns + _COPYING_NS)
-        self._look_ns = 0
+        self._poll_ns = 0
 
     def next_deadline_ns(self) -> int | None:
-        return self._look_ns if self._ends_ns else None
+        return self._poll_ns if self._ends_ns else None
 
     def take_due(self, *, now_ns: int) -> tuple[IpAddress, ...]:
         """The addresses whose clients can be released now."""
-        if not self._ends_ns or now_ns < self._look_ns:
+        if not self._ends_ns or now_ns < self._poll_ns:
             return ()
-        self._look_ns = now_ns + _LOOK_NS
+        self._poll_ns = now_ns + _LOOK_NS
         due = tuple(
             each for each, end_ns in self._ends_ns.items() if now_ns >= end_ns or self._is_copied(each)
         )

@@ -40,7 +40,7 @@ class AddressPlaces(AddressComponent):
         self._can_take = can_take
         self._now_ns = 0
         self.paths = PathProbes(
-            is_here=self._is_here_alone, is_nowhere_else=self._are_all_in_sight, entropy=entropy
+            is_here=self._is_here_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
 
     def advance(self, now_ns: int) -> None:
@@ -68,7 +68,7 @@ class AddressPlaces(AddressComponent):
             for name in known.claims
         )
 
-    def _are_all_in_sight(self, address: IpAddress) -> bool:
+    def _are_all_reachable(self, address: IpAddress) -> bool:
         """True if all possible holders are reachable, so that a second holder would have advertised itself.
 
         An instance that inherited the address from its predecessor cannot know which gateways are missing.

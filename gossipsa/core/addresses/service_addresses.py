@@ -70,7 +70,7 @@ _PASSING_NS = 5 * _S
 _FAILED_NS = 30 * _S
 """Delay before retrying after our own host failed to add an address."""
 _LEAVE_AGAIN_NS = 1 * _S
-_TELL_AGAIN_NS = 5 * _S
+_RETRY_NS = 5 * _S
 
 
 class ServiceAddresses(AddressComponent):
@@ -109,7 +109,7 @@ class ServiceAddresses(AddressComponent):
         self._news = Advertisements(shared, copies=copies, paths=self.paths)
         self._timers: Timers[IpAddress] = Timers()
         """Timeouts and retries in the states ASKED, HELD, LEAVING and YIELDED."""
-        self._succession = Election(
+        self._election = Election(
             shared,
             news=self._news,
             turns=self._priority,
@@ -118,9 +118,9 @@ class ServiceAddresses(AddressComponent):
             fire=self._fire,
         )
         self._pending_releases = PendingReleases(shared)
-        self._came: list[IpAddress] = []
+        self._acquired: list[IpAddress] = []
         self._regained: dict[IpAddress, GatewayInstance] = {}
-        self._has_looked = False
+        self._has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
         self._has_ike_daemon = False
         self._settled_ns = 0
@@ -151,8 +151,8 @@ class ServiceAddresses(AddressComponent):
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses acquired since the last call, whose clients are to be taken over immediately."""
-        came, self._came = tuple(self._came), []
-        return came
+        acquired, self._acquired = tuple(self._acquired), []
+        return acquired
 
     def take_regained(self) -> dict[IpAddress, GatewayInstance]:
         """Addresses won from another gateway since the last call, each with that gateway.
@@ -172,7 +172,7 @@ class ServiceAddresses(AddressComponent):
             self.paths.next_deadline_ns(),
             self._pending_releases.next_deadline_ns(),
             self._news.next_deadline_ns(),
-            self._succession.next_deadline_ns(now_ns=self._now_ns),
+            self._election.next_deadline_ns(now_ns=self._now_ns),
         )
 
     # Inputs
@@ -210,7 +210,7 @@ class ServiceAddresses(AddressComponent):
         """Handle a report from the driver, or an operator's request."""
         match event:
             case AddressesThere(addresses=addresses, counters=counters):
-                self._has_looked = True
+                self._has_host_addresses = True
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
                 for address in event.pinned:
@@ -233,14 +233,14 @@ class ServiceAddresses(AddressComponent):
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
         """Handle an IKE daemon's answer to a liveness probe."""
-        self._succession.ike_answered(name, address, now_ns=now_ns)
+        self._election.ike_answered(name, address, now_ns=now_ns)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._came_ns = now_ns
         self._planned.gateway_alive(name, now_ns=now_ns)
         if self._settings.has_any:
             self._news.tell(name)
-        self._holder_well(name, now_ns)
+        self._holder_alive(name, now_ns)
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
         """Advertise our addresses to the new instance, even if its predecessor was never declared dead."""
@@ -250,13 +250,13 @@ class ServiceAddresses(AddressComponent):
         """Start probing a suspected gateway's addresses that we might take, before it is declared dead."""
         for known in self._known.held_by(name):
             if self._priority.has_one(known):
-                self._succession.doubt(known, name, now_ns)
+                self._election.doubt(known, name, now_ns)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         self._gateway_lost(name, now_ns)
         for known in self._known.held_by(name):
             if self._priority.has_one(known):
-                self._succession.doubt(known, name, now_ns)
+                self._election.doubt(known, name, now_ns)
                 if known.doubted == name and not known.is_dead:
                     known.is_dead = True
                     known.turn_ns = now_ns + self._priority.wait_ns(known)
@@ -264,21 +264,21 @@ class ServiceAddresses(AddressComponent):
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
         """Handle a graceful departure. The gateway keeps its addresses, as it keeps its clients."""
         self._gateway_lost(name, now_ns)
-        self._holder_well(name, now_ns)
+        self._holder_alive(name, now_ns)
 
     def hear(self, sender: GatewayInstance, message: AddressMessage, *, now_ns: int) -> None:
         """Handle an address message from another gateway."""
         match message:
             case TellAddresses():
-                self._hear_claims(sender, message, now_ns)
+                self._handle_advertisement(sender, message, now_ns)
             case AskForAddress():
-                self._succession.hear_question(sender, message, now_ns)
+                self._election.hear_question(sender, message, now_ns)
             case AnswerForAddress():
-                self._succession.hear_answer(sender, message, now_ns)
+                self._election.hear_answer(sender, message, now_ns)
             case GiveUpAddress(address=address):
-                self._hear_that_it_was_given_up(sender, self._known.meet(address), now_ns)
+                self._handle_give_up(sender, self._known.meet(address), now_ns)
             case PassAddress(address=address, epoch=epoch):
-                self._hear_pass(sender, address, epoch, now_ns)
+                self._handle_pass(sender, address, epoch, now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Run the due timers, the elections and the periodic review."""
@@ -286,7 +286,7 @@ class ServiceAddresses(AddressComponent):
             return
         for address in self._timers.pop_due(now_ns):
             self._deadline(self._known[address], now_ns)
-        self._succession.tick(now_ns=now_ns)
+        self._election.tick(now_ns=now_ns)
         if now_ns >= self._review_ns:
             self._review_ns = now_ns + _REVIEW_NS
             self._review(now_ns)
@@ -353,15 +353,15 @@ class ServiceAddresses(AddressComponent):
             return
         known.state = after
         self._timers.cancel(known.address)
-        self._succession.entered(known)
+        self._election.entered(known)
         match after:
             case AddressState.ELSEWHERE:
-                self._succession.forget(known)
+                self._election.forget(known)
             case AddressState.WATCHED:
                 if event is AddressEvent.VETOED:
                     known.turn_ns = now_ns + self._takeover.claim_retry_ns
             case AddressState.ASKED:
-                self._succession.ask(known, now_ns)
+                self._election.ask(known, now_ns)
             case AddressState.TAKING:
                 if event is AddressEvent.GIVEN:
                     known.epoch = Epoch.above(known.highest.counter, self._me.boot)
@@ -385,7 +385,7 @@ class ServiceAddresses(AddressComponent):
                 # Stop waiting for witnesses that do not answer: they may have died too.
                 self._fire(known, AddressEvent.GRANTED, now_ns)
             case AddressState.HELD:
-                self._tell_neighbours_again(known)
+                self._announce_again(known)
             case AddressState.LEAVING:
                 self._outbox.do(LeaveAddress(address=known.address))
             case AddressState.YIELDED:
@@ -403,17 +403,17 @@ class ServiceAddresses(AddressComponent):
         if loser is not None:
             # mark: address-regained-after-conflict
             self._regained[known.address] = loser
-        self._succession.forget(known)
+        self._election.forget(known)
         self._news.changed()
         self.paths.address_came(known.address)
-        self._came.append(known.address)
+        self._acquired.append(known.address)
 
     def _yield(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         wait_ns = _TAKING_NS
         if event is AddressEvent.FAILED:
             # Retry sooner if the address has no holder, because then no other standby is next in turn.
             # mark: unheld-address-retried
-            wait_ns = _TELL_AGAIN_NS if known.holder is None else _FAILED_NS
+            wait_ns = _RETRY_NS if known.holder is None else _FAILED_NS
         elif event is AddressEvent.LEFT:
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
@@ -427,7 +427,7 @@ class ServiceAddresses(AddressComponent):
             self._outbox.send(known.passed_to, PassAddress(address=known.address, epoch=known.epoch))
             # If the target does not take the address, we take it back.
             known.doubted, known.is_dead = self._me.gateway, True
-            known.liveness = self._succession.liveness_of(known, self._me.gateway)
+            known.liveness = self._election.liveness_of(known, self._me.gateway)
             known.turn_ns = now_ns
         self._timers.set(known.address, now_ns + wait_ns)
 
@@ -437,49 +437,49 @@ class ServiceAddresses(AddressComponent):
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
         elif known.state is AddressState.HELD:
             # The announcement failed, so the address may still be routed to its former holder.
-            self._timers.set(known.address, now_ns + _TELL_AGAIN_NS)
+            self._timers.set(known.address, now_ns + _RETRY_NS)
         elif known.state is AddressState.TAKING:
-            for name in self._succession.other_takers(known):
+            for name in self._election.other_takers(known):
                 self._outbox.send(name, GiveUpAddress(address=known.address, epoch=known.epoch))
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._fire(known, AddressEvent.FAILED, now_ns)
 
     # Claims of other gateways
 
-    def _hear_claims(self, sender: GatewayInstance, message: TellAddresses, now_ns: int) -> None:
+    def _handle_advertisement(self, sender: GatewayInstance, message: TellAddresses, now_ns: int) -> None:
         name = sender.gateway
         self._takers.hear(name, message)
         told = {claim.address: claim for claim in message.held}
         for known in [each for each in self._known if name in each.claims]:
             if known.address not in told:
-                self._hear_that_it_left(known, name, now_ns)
+                self._withdraw_claim(known, name, now_ns)
         for address in message.homes:
             self._known.meet(address)
         for claim in told.values():
-            self._hear_claim(sender, claim, now_ns)
+            self._handle_claim(sender, claim, now_ns)
         if self._settings.has_any:
             self._news.place_copies()
 
-    def _hear_that_it_left(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
+    def _withdraw_claim(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
         left = known.claims.pop(name)
         del known.heard_ns[name]
         if known.state is AddressState.HELD:
-            self._tell_neighbours_again(known)
+            self._announce_again(known)
             self.paths.address_came(known.address)
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
-    def _hear_that_it_was_given_up(self, sender: GatewayInstance, known: ServiceAddress, now_ns: int) -> None:
+    def _handle_give_up(self, sender: GatewayInstance, known: ServiceAddress, now_ns: int) -> None:
         if known.state is AddressState.HELD:
-            self._tell_neighbours_again(known)
+            self._announce_again(known)
         elif sender.gateway in (known.rival, known.passed_to):
             self._fire(known, AddressEvent.DUE, now_ns)
 
-    def _tell_neighbours_again(self, known: ServiceAddress) -> None:
+    def _announce_again(self, known: ServiceAddress) -> None:
         """Announce the address again. The network may last have learned it from a former holder."""
         self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
 
-    def _hear_claim(self, sender: GatewayInstance, claim: AddressClaim, now_ns: int) -> None:
+    def _handle_claim(self, sender: GatewayInstance, claim: AddressClaim, now_ns: int) -> None:
         name, known = sender.gateway, self._known.meet(claim.address)
         before = known.claims.get(name)
         known.claims[name] = claim
@@ -517,10 +517,10 @@ class ServiceAddresses(AddressComponent):
         """True if we, or any gateway other than `name`, have taken the address meanwhile."""
         return known.state in OURS or any(other != name for other in known.claims)
 
-    def _hear_pass(self, sender: GatewayInstance, address: IpAddress, epoch: Epoch, now_ns: int) -> None:
+    def _handle_pass(self, sender: GatewayInstance, address: IpAddress, epoch: Epoch, now_ns: int) -> None:
         known = self._known.meet(address)
         if sender.gateway in known.claims:
-            self._hear_that_it_left(known, sender.gateway, now_ns)
+            self._withdraw_claim(known, sender.gateway, now_ns)
         known.promised = max(known.promised, epoch)
         if not self._can_take(known):
             self._outbox.send(sender.gateway, GiveUpAddress(address=address, epoch=epoch))
@@ -533,12 +533,12 @@ class ServiceAddresses(AddressComponent):
         self._planned.gateway_lost(name)
         self._review_ns = now_ns
         for known in self._known:
-            self._succession.stop_waiting_for(known, name, now_ns)
+            self._election.stop_waiting_for(known, name, now_ns)
             known.questions.pop(name, None)
             if known.state is AddressState.YIELDED and name in (known.rival, known.passed_to):
                 self._fire(known, AddressEvent.DUE, now_ns)
 
-    def _holder_well(self, name: GatewayName, now_ns: int) -> None:
+    def _holder_alive(self, name: GatewayName, now_ns: int) -> None:
         for known in [each for each in self._known if each.doubted == name]:
             self._fire(known, AddressEvent.WELL, now_ns)
 
@@ -551,7 +551,7 @@ class ServiceAddresses(AddressComponent):
         self._news.review()
         for known in self._known.held():
             self._pass_if_due(known, now_ns)
-        if self._has_looked and self._has_heard_all(now_ns):
+        if self._has_host_addresses and self._has_heard_all(now_ns):
             for address in self._settings.own:
                 known = self._known.meet(address)
                 if known.state is AddressState.ELSEWHERE and not any(map(self._peers.is_live, known.claims)):
@@ -563,7 +563,7 @@ class ServiceAddresses(AddressComponent):
 
     def _want(self, known: ServiceAddress, now_ns: int) -> None:
         """Start an election for an address that has no known holder."""
-        self._succession.doubt(known, self._me.gateway, now_ns)
+        self._election.doubt(known, self._me.gateway, now_ns)
         known.is_dead = True
         known.turn_ns = now_ns
 

@@ -24,12 +24,12 @@ from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 
 ADDRESSES_A_MESSAGE_MAX = 1024
 ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
-_TOLD_AGAIN_NS = 4_000_000
+_RESEND_PER_ADDRESS_NS = 4_000_000
 """Interval between two transmissions of a long list, per address in it: 40 s for 10,000 addresses."""
 _AWAITED = b""
 """Replaces the identity digest of a client that has not confirmed its takeover. Such an address is reserved,
 but leasing it is not a clash, because the client may never return."""
-_AWAITED_A_TURN = 2048
+_AWAITED_PER_SECOND = 2048
 """How many records are unpacked each second to find the homes of such clients."""
 _CLASHES_MAX = 64
 
@@ -105,7 +105,7 @@ class AddressBook(FailoverComponent):
         self._note_awaited()
         for name, home in self._homes.items():
             if not home.is_current and self._peers.is_alive(name):
-                self._tell_home(name, home, now_ns)
+                self._send_list(name, home, now_ns)
             home.added.clear()
 
     def finish(self) -> None:
@@ -138,12 +138,12 @@ class AddressBook(FailoverComponent):
                 home.is_current = False
         new = (
             kept
-            for case in self._contexts.takeovers()
-            if case.client not in self._awaited and not case.attempt.consented
-            if case.state is State.HELD or self._peers.is_alive(case.attempt.owner)
-            if (kept := self._store.peek(case.client)) is not None and kept.virtual_addresses
+            for context in self._contexts.takeovers()
+            if context.client not in self._awaited and not context.attempt.consented
+            if context.state is State.HELD or self._peers.is_alive(context.attempt.owner)
+            if (kept := self._store.peek(context.client)) is not None and kept.virtual_addresses
         )
-        for kept in islice(new, _AWAITED_A_TURN):
+        for kept in islice(new, _AWAITED_PER_SECOND):
             record = kept.unpack()
             self._awaited[record.client] = record.home
             if record.home not in ("", self._me.gateway):
@@ -153,9 +153,9 @@ class AddressBook(FailoverComponent):
                 home.added += held
                 home.is_current = False
 
-    def _tell_home(self, name: GatewayName, home: _Home, now_ns: int) -> None:
+    def _send_list(self, name: GatewayName, home: _Home, now_ns: int) -> None:
         is_long = len(home.told) > ADDRESSES_A_MESSAGE_MAX
-        if is_long and now_ns < home.told_ns + len(home.told) * _TOLD_AGAIN_NS:
+        if is_long and now_ns < home.told_ns + len(home.told) * _RESEND_PER_ADDRESS_NS:
             for part in in_parts(home.added, ADDRESSES_A_MESSAGE_MAX):
                 self._outbox.send(name, HoldAddresses(held=part, first=False))
             return

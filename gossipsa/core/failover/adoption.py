@@ -95,7 +95,7 @@ class Adoption(FailoverComponent):
         self._recall: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
         """Returned records that have not been examined yet."""
-        self._recalled: dict[ClientId, ClientRecord] = {}
+        self._unsettled: dict[ClientId, ClientRecord] = {}
         """Records of unsettled clients that the driver is looking for or has reported on."""
         self._unasked: list[tuple[ClientId, ClientState]] = []
         self._has_asked = False
@@ -103,15 +103,15 @@ class Adoption(FailoverComponent):
         """Whether each client that is waiting to be settled is still on this host."""
         self._counters: dict[int, SaCounters] = {}
         """Counters of the present clients' SAs, by inbound SPI."""
-        self._has_heard = False
-        self._forsaken: dict[ClientId, None] = {}
+        self._has_search_result = False
+        self._orphans: dict[ClientId, None] = {}
         """Clients that no gateway serves and of which no replica has a copy."""
-        self._callers: dict[GatewayInstance, tuple[ClientId, ...]] = {}
+        self._redirectors: dict[GatewayInstance, tuple[ClientId, ...]] = {}
         """Dead instances that may have redirected clients of our previous instance, with those clients."""
-        self._callers_of_any: dict[GatewayInstance, None] = {}
+        self._redirectors_of_any: dict[GatewayInstance, None] = {}
         """The instances among them that may also have redirected clients that we have not found yet."""
         self._finding_until_ns = 0
-        self._present_ids: dict[ClientId, ClientId] = {}
+        self._current_ids: dict[ClientId, ClientId] = {}
         """The current ID of each client whose record was returned too late, by the ID in that record."""
         self._released_at: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
 
@@ -122,16 +122,16 @@ class Adoption(FailoverComponent):
     @property
     def has_settled(self) -> bool:
         """True once all clients of the previous instance are adopted or released."""
-        return self._has_heard and not self._present
+        return self._has_search_result and not self._present
 
     @property
     def is_settling(self) -> bool:
         """True while clients with returned records are waiting to be adopted or released."""
-        return bool(self._recalled)
+        return bool(self._unsettled)
 
     def is_finding(self, *, now_ns: int) -> bool:
         """True while the IKE daemon may still report clients that it served before this instance started."""
-        return not self._has_heard or now_ns < self._finding_until_ns
+        return not self._has_search_result or now_ns < self._finding_until_ns
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """Start waiting for returned records. Without other gateways, the wait ends immediately."""
@@ -155,17 +155,17 @@ class Adoption(FailoverComponent):
             self._recall.forget(name)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        if self._returned or self._present or self._forsaken:
+        if self._returned or self._present or self._orphans:
             return now_ns
         return None if self._recall is None else self._recall.next_deadline_ns(now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Process the next batch of pending work."""
-        forsaken, self._forsaken = self._forsaken, {}
-        for client in forsaken:
+        orphans, self._orphans = self._orphans, {}
+        for client in orphans:
             self._take_back(client, now_ns)
         if self._returned:
-            self._look_at_some()
+            self._examine_batch()
         if self._present:
             self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
 
@@ -196,14 +196,14 @@ class Adoption(FailoverComponent):
         self._present |= dict.fromkeys(event.clients, True) | dict.fromkeys(event.absent, False)
         self._counters.update({entry.inbound_spi: entry for entry in event.counters})
         self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
-        if not self._has_heard:
+        if not self._has_search_result:
             self._finding_until_ns = now_ns + FOUND_WITHIN_NS
-        self._has_heard = True
+        self._has_search_result = True
 
     def found(self, client: ClientId, *, now_ns: int) -> None:
         """Adopt a client that the IKE daemon has mentioned, without waiting for the driver's search
         result."""
-        if client in self._recalled:
+        if client in self._unsettled:
             self._present.setdefault(client, True)
             self.settle((client,), now_ns=now_ns)
 
@@ -215,7 +215,7 @@ class Adoption(FailoverComponent):
             if client not in self._present:
                 continue
             is_present = self._present.pop(client)
-            record = self._recalled.pop(client, None)
+            record = self._unsettled.pop(client, None)
             if record is None:
                 if not is_present:
                     # The client was adopted early by `found`, and has disappeared since.
@@ -237,7 +237,7 @@ class Adoption(FailoverComponent):
     def hear_of_calls(self, caller: GatewayInstance) -> None:
         """Note that a gateway's previous instance died before reporting which of our clients it
         redirected."""
-        self._callers[caller] = self._replicator.take_lost(caller)
+        self._redirectors[caller] = self._replicator.take_lost(caller)
 
     def take_called(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
         """Once adoption has settled, yield the clients to reclaim if they stay silent.
@@ -246,26 +246,26 @@ class Adoption(FailoverComponent):
         had given it up. An instance that had no copies from our current instance redirected clients before
         our restart, so any adopted client may be affected.
         """
-        if not self.has_settled or not self._callers:
+        if not self.has_settled or not self._redirectors:
             return
-        callers, self._callers = self._callers, {}
-        found = [case.client for case in self._contexts.all_ours() if _was_found(case)]
-        for caller, lost in callers.items():
+        redirectors, self._redirectors = self._redirectors, {}
+        found = [context.client for context in self._contexts.all_ours() if _was_found(context)]
+        for caller, lost in redirectors.items():
             if not lost and now_ns < self._finding_until_ns:
                 # mark: redirects-of-any-client-noted
-                self._callers_of_any[caller] = None
+                self._redirectors_of_any[caller] = None
             for client in lost or found:
                 yield caller, client
 
     def callers_of(self, case: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
         """Instances that may have redirected a newly reported client, if it may predate our restart."""
-        return tuple(self._callers_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
+        return tuple(self._redirectors_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
         """Translate the client IDs in another gateway's answers, which come from its copies, to current
         IDs."""
         answers = (
-            msgspec.structs.replace(each, client=self._present_ids.get(each.client, each.client))
+            msgspec.structs.replace(each, client=self._current_ids.get(each.client, each.client))
             for each in message.answers
         )
         return AnswerOffers(answers=tuple(answers))
@@ -276,12 +276,12 @@ class Adoption(FailoverComponent):
         Args:
             is_here: the client still sends to us. In a mesh without copies, we take it over again ourselves.
         """
-        case = self._contexts.ours(client)
-        if case is not None and case.record.epoch == epoch:
-            case.installed.lose()
-            self.release_if_lost(case)
+        context = self._contexts.ours(client)
+        if context is not None and context.record.epoch == epoch:
+            context.installed.lose()
+            self.release_if_lost(context)
             if is_here and not self._replicator.keeps_copies:
-                self._forsaken[client] = None
+                self._orphans[client] = None
 
     def release_if_lost(self, case: ClientContext) -> None:
         """Release a client that we no longer serve, once a replica has acknowledged its record."""
@@ -297,15 +297,15 @@ class Adoption(FailoverComponent):
 
     def _take_back(self, client: ClientId, now_ns: int) -> None:
         """Take over a lost client of which no replica has a copy, as if it had presented a ticket."""
-        case = self._contexts.ours(client)
-        if case is None or not case.installed.is_lost:
+        context = self._contexts.ours(client)
+        if context is None or not context.installed.is_lost:
             return
-        record, taken = case.record, case.whereabouts.taken
+        record, taken = context.record, context.whereabouts.taken
         if taken is not None and self._peers.is_alive(taken.owner):
             # A former owner that offered the client, and missed the takeover, would keep waiting for it.
             # mark: client-left-to-former-owner
             self._notices.leave_to(taken, taken.owner)
-        self._contexts.disown(case)
+        self._contexts.disown(context)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
         brought = record.as_brought()
         self._store.put(RecordCopy(record=brought))
@@ -320,41 +320,41 @@ class Adoption(FailoverComponent):
         owners = [
             client
             for client in self._present
-            if (record := self._recalled.get(client)) is not None
+            if (record := self._unsettled.get(client)) is not None
             and any(key.outbound_spi == outbound_spi for key in record.keys)
         ]
         self.settle(owners, now_ns=now_ns)
 
     def _take_returned(self, recall: RecoveryRequester) -> None:
         self._returned.extend(recall.finish())
-        self._look_at_some()
+        self._examine_batch()
 
-    def _look_at_some(self) -> None:
+    def _examine_batch(self) -> None:
         """Examine a batch of returned records. After the last batch, ask the driver to find their clients."""
         recall = self._recall
         assert recall is not None
         taken = []
         for _ in range(min(LOOKED_AT_AT_ONCE, len(self._returned))):
             record = self._with_local_address(self._returned.popleft())
-            if record.client in self._recalled or self._is_owned(record):
+            if record.client in self._unsettled or self._is_owned(record):
                 continue
             if self._is_accounted_for(record.client):
                 taken.append(record)
                 continue
             served = tuple(self._connections.served_here(record))
-            if any(case.installed.found_ns is None for case in served):
+            if any(context.installed.found_ns is None for context in served):
                 # The client is already served under a new ID: either the IKE daemon reported it before its
                 # record arrived, or it has reconnected.
                 # mark: old-record-dropped-everywhere
                 self._drop_everywhere(record)
-                for case in served:
-                    if case.record.state.shares_ike_sa(record.state):
+                for context in served:
+                    if context.record.state.shares_ike_sa(record.state):
                         # mark: former-client-id-remembered
-                        self._present_ids[record.client] = case.client
-                if len(self._present_ids) > REMEMBERED_MAX:
-                    del self._present_ids[next(iter(self._present_ids))]
+                        self._current_ids[record.client] = context.client
+                if len(self._current_ids) > REMEMBERED_MAX:
+                    del self._current_ids[next(iter(self._current_ids))]
                 continue
-            self._recalled[record.client] = record
+            self._unsettled[record.client] = record
             self._unasked.append((record.client, record.state))
         self._release(taken)
         if self._returned or (self._has_asked and not self._unasked):
@@ -373,7 +373,7 @@ class Adoption(FailoverComponent):
         return msgspec.structs.replace(record, state=state)
 
     def _own(self, record: ClientRecord, now_ns: int) -> None:
-        record = self._as_known_meanwhile(record)
+        record = self._merge_duplicate(record)
         epoch = Epoch.above(record.epoch.counter, self._me.boot)
         kept = self._store.peek(record.client)
         if kept is not None and kept.epoch < epoch:
@@ -381,16 +381,16 @@ class Adoption(FailoverComponent):
             self._coordinator.takeovers.superseded(record.client, None, now_ns=now_ns)
             self._store.take(record.client)
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
-        case = self._contexts.own(adopted, former=self._holders(record))
+        context = self._contexts.own(adopted, former=self._holders(record))
         ike_sa = record.state.ike_sa
-        case.installed.adopt(ike_sa, now_ns)
+        context.installed.adopt(ike_sa, now_ns)
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
             # mark: lost-answer-recovered
-            case.installed.doubt_last_answer(ike_sa)
+            context.installed.doubt_last_answer(ike_sa)
         self._outbox.report("client-adopted", client=record.client)
-        self._outbox.do(route_of(case.record))
+        self._outbox.do(route_of(context.record))
         if record.epoch.counter:
-            self._used_message_ids.recover(case, now_ns=now_ns)
+            self._used_message_ids.recover(context, now_ns=now_ns)
         else:
             # The record came from a gateway that took the client over. Sending its outstanding requests would
             # redirect the client away from that gateway.
@@ -403,15 +403,15 @@ class Adoption(FailoverComponent):
             # record was made from a ticket, and has no CHILD_SA keys.
             self._rekeys.schedule(record.client, now_ns=now_ns)
 
-    def _as_known_meanwhile(self, record: ClientRecord) -> ClientRecord:
+    def _merge_duplicate(self, record: ClientRecord) -> ClientRecord:
         """Merge in a duplicate that the IKE daemon reported under a new ID while the search was in progress.
 
         The IKE daemon uses the record's ID from now on, so nothing else would delete the duplicate. Replicas
         may hold lanes of the client's keys under the duplicate's ID. No lanes can therefore be granted under
         the record's ID, and that shortage triggers a rekey.
         """
-        for case in tuple(self._connections.served_here(record)):
-            known = case.record
+        for context in tuple(self._connections.served_here(record)):
+            known = context.record
             # mark: adopted-client-deduplicated
             if record.state.shares_ike_sa(known.state):
                 self._own_clients.deleted(known.client)
@@ -440,8 +440,8 @@ class Adoption(FailoverComponent):
 
         The previous instance cannot have left any SAs then, or installing them would have failed.
         """
-        case = self._contexts.get(client)
-        return case is not None and (case.state in INSTALLED or case.is_leaving)
+        context = self._contexts.get(client)
+        return context is not None and (context.state in INSTALLED or context.is_leaving)
 
     def _release(self, records: Iterable[ClientRecord]) -> None:
         """Remove absent clients' remaining kernel state, and notify the gateways that have their records."""
@@ -485,14 +485,14 @@ class Adoption(FailoverComponent):
                 self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
 
 
-def _was_found(case: ClientContext) -> bool:
+def _was_found(context: ClientContext) -> bool:
     """True if the previous instance may have left this client here, with or without a record.
 
     A client that has just connected briefly looks the same, but reclaiming it is harmless.
     """
-    record = case.record
-    is_without_record = record.state.is_bare or record.found_ike_sa == case.ike_sa.spis
-    return is_without_record or case.installed.found_ns is not None
+    record = context.record
+    is_without_record = record.state.is_bare or record.found_ike_sa == context.ike_sa.spis
+    return is_without_record or context.installed.found_ns is not None
 
 
 def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:

@@ -28,16 +28,16 @@ from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
 
-_LOOKED_AT_AT_ONCE = 32
+_CHECK_BATCH = 32
 """Copies checked per batch: about 5 ms of work."""
-_MEANS_SETTLE_NS = 4_000_000_000
+_CAPABILITIES_SETTLE_NS = 4_000_000_000
 """Delay before rechecking after our capabilities change. A starting IKE daemon loads its connections one by
 one, and refusing clients meanwhile would make owners create and then drop thousands of copies elsewhere."""
 _RETRY_NS = 30_000_000_000
 """Between further tries to check copies that the driver could not check."""
-_TOLD_AT_ONCE = 64
+_VERDICTS_PER_MESSAGE = 64
 """Verdicts per message. Each may carry a long reason."""
-_NEW_MEANS = ClientId(b"")
+_NEW_CAPABILITIES = ClientId(b"")
 """Queued in place of a client ID to tell an owner that our capabilities changed, so that it may retry clients
 that have no copy here."""
 
@@ -49,7 +49,7 @@ class Eligibility(FailoverComponent):
         super().__init__(shared)
         self._ike_port = shared.settings.ike_port
         self._resend_interval_ns = shared.settings.replication.resend_interval_ns
-        self._to_look_at: dict[ClientId, None] = {}
+        self._to_recheck: dict[ClientId, None] = {}
         self._arrived: dict[ClientId, None] = {}
         """New, changed or unchecked copies. They are checked first, even while capabilities settle."""
         self._unchecked = UncheckedCopies()
@@ -57,21 +57,21 @@ class Eligibility(FailoverComponent):
         self._has_ike_daemon = True
         self._being_checked: dict[ClientId, Epoch] | None = None
         """The clients of the check that the driver is running, if any."""
-        self._means = 0
+        self._capability_changes = 0
         """Counts the changes of our capabilities."""
-        self._has_new_means = False
+        self._has_new_capabilities = False
         self._settled_ns: int | None = None
-        """When changed capabilities count as settled. `_to_look_at` waits until then."""
+        """When changed capabilities count as settled. `_to_recheck` waits until then."""
         self._deliveries: dict[GatewayName, CounterDelivery] = {}
         """Verdicts awaiting acknowledgement, by owner."""
         self._messages = 0
-        self._able: dict[ClientId, None] = {}
+        self._newly_eligible: dict[ClientId, None] = {}
         """Clients of dead owners that became eligible since the last call of `take_able`."""
         self._now_ns = 0
 
     def take_able(self) -> tuple[ClientId, ...]:
         """Clients of dead gateways that have become eligible for takeover since the last call."""
-        able, self._able = tuple(self._able), {}
+        able, self._newly_eligible = tuple(self._newly_eligible), {}
         return able
 
     def kept(self, clients: Iterable[ClientId]) -> None:
@@ -95,9 +95,9 @@ class Eligibility(FailoverComponent):
 
     def means_changed(self) -> None:
         """Recheck all copies because the IKE daemon's configuration or our addresses changed."""
-        self._means += 1
-        self._has_new_means = True
-        self._to_look_at.update(dict.fromkeys(self._store.clients()))
+        self._capability_changes += 1
+        self._has_new_capabilities = True
+        self._to_recheck.update(dict.fromkeys(self._store.clients()))
         self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
 
     def checked(self, event: ClientsChecked) -> None:
@@ -123,12 +123,12 @@ class Eligibility(FailoverComponent):
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, check the next batch of copies and send the due verdicts."""
         self._now_ns = now_ns
-        if self._has_new_means:
-            self._has_new_means, self._settled_ns = False, now_ns + _MEANS_SETTLE_NS
+        if self._has_new_capabilities:
+            self._has_new_capabilities, self._settled_ns = False, now_ns + _CAPABILITIES_SETTLE_NS
         if self._settled_ns is not None and now_ns >= self._settled_ns:
             self._settled_ns = None
             for delivery in self._deliveries.values():
-                delivery.add(_NEW_MEANS)
+                delivery.add(_NEW_CAPABILITIES)
         if now_ns >= self._retry_ns:
             self._retry_ns = now_ns + _RETRY_NS
             self._arrived.update(dict.fromkeys(self._unchecked.overdue()))
@@ -136,7 +136,7 @@ class Eligibility(FailoverComponent):
             for client in [client for client in self._arrived if client not in self._store]:
                 del self._arrived[client]
                 self._unchecked.remove(client)
-        if self._can_look():
+        if self._can_check():
             self._look()
         for client in self._unchecked.take_due(now_ns=now_ns):
             if (kept := self._store.peek(client)) is None:
@@ -144,36 +144,36 @@ class Eligibility(FailoverComponent):
             else:
                 self._delivery(kept.owner).add(client)
         for owner, delivery in self._deliveries.items():
-            if self._can_be_told(owner):
+            if self._accepts_verdicts(owner):
                 self._tell(owner, delivery, now_ns)
 
     def next_deadline_ns(self) -> int | None:
         return earliest(
             self._settled_ns,
             self._unchecked.next_deadline_ns(),
-            self._now_ns if self._can_look() else None,
+            self._now_ns if self._can_check() else None,
             *[
                 delivery.next_deadline_ns()
                 for owner, delivery in self._deliveries.items()
-                if self._can_be_told(owner)
+                if self._accepts_verdicts(owner)
             ],
         )
 
-    def _can_be_told(self, owner: GatewayName) -> bool:
+    def _accepts_verdicts(self, owner: GatewayName) -> bool:
         """True if the owner is live and understands verdicts. Otherwise they stay queued for its return."""
         return self._peers.is_live(owner) and self._peers.level(owner) >= TellVerdicts.NEW_AT
 
-    def _can_look(self) -> bool:
-        has_work = self._arrived or (self._to_look_at and self._settled_ns is None)
+    def _can_check(self) -> bool:
+        has_work = self._arrived or (self._to_recheck and self._settled_ns is None)
         return bool(has_work) and self._being_checked is None and self._has_ike_daemon
 
     def _look(self) -> None:
         """Check a batch of copies, and pass those that need the IKE daemon to the driver."""
         asked: dict[ClientId, ClientState] = {}
         epochs: dict[ClientId, Epoch] = {}
-        for client in tuple(islice(self._arrived or self._to_look_at, _LOOKED_AT_AT_ONCE)):
+        for client in tuple(islice(self._arrived or self._to_recheck, _CHECK_BATCH)):
             self._arrived.pop(client, None)
-            self._to_look_at.pop(client, None)
+            self._to_recheck.pop(client, None)
             kept = self._store.peek(client)
             if kept is None:
                 self._unchecked.remove(client)
@@ -182,7 +182,7 @@ class Eligibility(FailoverComponent):
             assert record is not None
             state = self._as_ours(record)
             # The hash omits the gateway address, so that a client's move causes no recheck on its replicas.
-            demands = hash((self._means, state if isinstance(state, str) else demands_of(state)))
+            demands = hash((self._capability_changes, state if isinstance(state, str) else demands_of(state)))
             if kept.demands == demands:
                 if self._unchecked.remove(client) or kept.obstacle:
                     # Resend the verdict: the owner may now be another gateway or another instance.
@@ -235,7 +235,7 @@ class Eligibility(FailoverComponent):
         kept.demands = 0
         self._unchecked.add((client,))
         if is_settling:
-            self._to_look_at[client] = None
+            self._to_recheck[client] = None
 
     def _judge(self, client: ClientId, reason: str) -> None:
         kept = self._store.peek(client)
@@ -243,7 +243,7 @@ class Eligibility(FailoverComponent):
         if reason and IneligibleReason.of(reason) is IneligibleReason.OTHER:
             reason = IneligibleReason.OTHER.because(reason.removeprefix(f"{IneligibleReason.OTHER}: "))
         if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
-            self._able[client] = None
+            self._newly_eligible[client] = None
         # A newer record may wait for its own check.
         was_overdue = client not in self._arrived and self._unchecked.remove(client)
         if kept.obstacle or reason or was_overdue:
@@ -259,8 +259,8 @@ class Eligibility(FailoverComponent):
 
     def _tell(self, owner: GatewayName, delivery: CounterDelivery, now_ns: int) -> None:
         due = delivery.take_due(now_ns=now_ns)
-        told = [client for client in due if client == _NEW_MEANS or client in self._store]
-        for part in in_parts(told, _TOLD_AT_ONCE):
+        told = [client for client in due if client == _NEW_CAPABILITIES or client in self._store]
+        for part in in_parts(told, _VERDICTS_PER_MESSAGE):
             verdicts = []
             for client in part:
                 kept = self._store.peek(client)
@@ -273,7 +273,7 @@ class Eligibility(FailoverComponent):
                     )
             self._messages += 1
             message = TellVerdicts(
-                number=self._messages, verdicts=tuple(verdicts), has_new_means=_NEW_MEANS in part
+                number=self._messages, verdicts=tuple(verdicts), has_new_means=_NEW_CAPABILITIES in part
             )
             self._outbox.send(owner, message)
             delivery.sent(self._messages, part, now_ns=now_ns)

@@ -10,7 +10,7 @@ from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import ClientId
 
-_CALM_NS = 1_000_000_000
+_QUIET_NS = 1_000_000_000
 """Changes are reported once there has been no further change for this long."""
 _GATHER_NS = 10_000_000_000
 """The longest time for which changes are collected."""
@@ -43,7 +43,7 @@ class EligibilityReports(FailoverComponent):
     def next_deadline_ns(self) -> int | None:
         if self._begun_ns is None:
             return None
-        return min(self._changed_ns + _CALM_NS, self._begun_ns + _GATHER_NS)
+        return min(self._changed_ns + _QUIET_NS, self._begun_ns + _GATHER_NS)
 
     def _tell(self) -> None:
         self._begun_ns = None

@@ -42,7 +42,7 @@ _RECORD_NS = 50 * _MS
 """The time in which a record update usually reaches the target."""
 _RESERVING_LEVEL = 2
 """A target at protocol level 1 redirects with the message IDs that our IKE daemon is about to use."""
-_TARGET_PATIENCE_NS = 60_000 * _MS
+_TARGET_TIMEOUT_NS = 60_000 * _MS
 """How long to wait for the target: longer than any redirect takes with the default settings."""
 _UNOFFERED_NS = 5_000 * _MS
 """How long the target has to acknowledge the record. The client ignores our IKE daemon's requests
@@ -79,49 +79,49 @@ class Handovers(FailoverComponent):
 
     def may_try(self, client: ClientId, *, now_ns: int) -> bool:
         """True if we own the client, no operation on it is in progress, and no move of it failed recently."""
-        case = self._contexts.ours(client)
-        if case is None or case.state is not State.OURS:
+        context = self._contexts.ours(client)
+        if context is None or context.state is not State.OURS:
             return False
-        stayed_ns = case.whereabouts.stayed_ns
+        stayed_ns = context.whereabouts.stayed_ns
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
         """Queue a switchover unless one is in progress. Returns False if the client is not served here
         yet."""
-        case = self._contexts.open(client)
-        if case.state is State.OURS:
-            self._chosen[client] = case
-            self._contexts.begin_move(case, ClientHandover(target), Event.MOVE_WANTED, now_ns=now_ns)
-        return case.in_move is not None
+        context = self._contexts.open(client)
+        if context.state is State.OURS:
+            self._chosen[client] = context
+            self._contexts.begin_move(context, ClientHandover(target), Event.MOVE_WANTED, now_ns=now_ns)
+        return context.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:
         """Cancel the queued switchovers. Those in progress continue, since the client decides their
         outcome."""
-        for case in tuple(self._chosen.values()):
-            self._contexts.fire(case, Event.CANCELLED, now_ns=now_ns)
+        for context in tuple(self._chosen.values()):
+            self._contexts.fire(context, Event.CANCELLED, now_ns=now_ns)
 
     def gateway_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Abort the switchovers to a gateway that failed, left or restarted."""
-        for case in self._contexts.moves():
-            if case.handover.target.gateway == name:
-                self._lose_target(case, now_ns)
+        for context in self._contexts.moves():
+            if context.handover.target.gateway == name:
+                self._lose_target(context, now_ns)
         self._reclaim.taker_lost(name, now_ns=now_ns)
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
         """Handle a target's answers to our offers, or a gateway's report of a redirect without an offer."""
         for answer in message.answers:
-            case = self._contexts.open(answer.client)
-            handover = case.in_move
-            if case.is_ours and answer.remote is not None:
+            context = self._contexts.open(answer.client)
+            handover = context.in_move
+            if context.is_ours and answer.remote is not None:
                 # mark: client-roamed-during-reclaim
-                case.note_heard_at(answer.remote)
+                context.note_heard_at(answer.remote)
             if handover is not None and answer.outcome is OfferOutcome.GAVE_UP:
                 handover.left_by(sender)
             is_offered = handover is not None and (handover.target, handover.epoch) == (sender, answer.epoch)
-            if is_offered and case.state is not State.RECALLING:
-                self._hear_target(case, answer, now_ns)
+            if is_offered and context.state is not State.RECALLING:
+                self._handle_target_answer(context, answer, now_ns)
             else:
-                self._reclaim.hear_of_call(case, sender, answer, now_ns=now_ns)
+                self._reclaim.hear_of_call(context, sender, answer, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, start queued switchovers while slots are free, and send offers."""
@@ -132,70 +132,70 @@ class Handovers(FailoverComponent):
                 self._outbox.send(name, OfferClients(offers=part))
         self._offers.clear()
 
-    def _hear_target(self, case: ClientContext, answer: OfferAnswer, now_ns: int) -> None:
+    def _handle_target_answer(self, context: ClientContext, answer: OfferAnswer, now_ns: int) -> None:
         match answer.outcome:
             case OfferOutcome.ACCEPTED:
-                self._contexts.fire(case, Event.ACCEPTED, now_ns=now_ns)
+                self._contexts.fire(context, Event.ACCEPTED, now_ns=now_ns)
             case OfferOutcome.REFUSED:
-                self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
+                self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
             case OfferOutcome.GAVE_UP:
-                case.handover.note_next_message_id(answer.next_message_id)
-                self._contexts.fire(case, Event.GAVE_UP, now_ns=now_ns)
+                context.handover.note_next_message_id(answer.next_message_id)
+                self._contexts.fire(context, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
-                case.handover.target_serves()
-                self._contexts.fire(case, Event.SERVING, now_ns=now_ns)
+                context.handover.target_serves()
+                self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
 
-    def _dequeue(self, case: ClientContext) -> None:
-        del self._chosen[case.client]
+    def _dequeue(self, context: ClientContext) -> None:
+        del self._chosen[context.client]
 
-    def _reserve(self, case: ClientContext, now_ns: int) -> None:
-        handover = case.handover
+    def _reserve(self, context: ClientContext, now_ns: int) -> None:
+        handover = context.handover
         handover.begin(now_ns)
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
-            known = case.ike_sa.message_id_initiator
-            reserved = self._used_message_ids.reserve(case)
+            known = context.ike_sa.message_id_initiator
+            reserved = self._used_message_ids.reserve(context)
             # If IDs reserved for an earlier offer are still unused, the IKE daemon needs no update.
-            handover.reserve(reserved, is_applied=case.ike_sa.message_id_initiator == known)
-        self._offer(case, now_ns)
+            handover.reserve(reserved, is_applied=context.ike_sa.message_id_initiator == known)
+        self._offer(context, now_ns)
 
-    def _offer(self, case: ClientContext, now_ns: int) -> None:
-        handover, record = case.handover, case.record
+    def _offer(self, context: ClientContext, now_ns: int) -> None:
+        handover, record = context.handover, context.record
         if handover.reserved is not None and not (
-            handover.is_reserved and handover.target in case.owned.acknowledged_by()
+            handover.is_reserved and handover.target in context.owned.acknowledged_by()
         ):
             # The target does not know yet which message IDs are reserved for it.
-            self._contexts.wait(case, until_ns=now_ns + _RECORD_NS)
+            self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return
         handover.offer(record.epoch)
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
         self._offers.setdefault(handover.target.gateway, []).append(offer)
-        self._contexts.wait(case, until_ns=now_ns + _OFFER_REPEAT_NS)
+        self._contexts.wait(context, until_ns=now_ns + _OFFER_REPEAT_NS)
 
-    def _offer_again(self, case: ClientContext, now_ns: int) -> None:
-        handover = case.handover
-        if now_ns >= handover.began_ns + _TARGET_PATIENCE_NS:
-            self._lose_target(case, now_ns)
+    def _offer_again(self, context: ClientContext, now_ns: int) -> None:
+        handover = context.handover
+        if now_ns >= handover.began_ns + _TARGET_TIMEOUT_NS:
+            self._lose_target(context, now_ns)
         # mark: unoffered-move-expires
         elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
-            self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
+            self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
         else:
-            self._offer(case, now_ns)
+            self._offer(context, now_ns)
 
-    def _await_target(self, case: ClientContext, _: int) -> None:
-        self._contexts.wait(case, until_ns=case.handover.began_ns + _TARGET_PATIENCE_NS)
+    def _await_target(self, context: ClientContext, _: int) -> None:
+        self._contexts.wait(context, until_ns=context.handover.began_ns + _TARGET_TIMEOUT_NS)
 
-    def _lose_target(self, case: ClientContext, now_ns: int) -> None:
-        self._contexts.fire(case, Event.TARGET_LOST, now_ns=now_ns)
+    def _lose_target(self, context: ClientContext, now_ns: int) -> None:
+        self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
 
-    def _let_go(self, case: ClientContext, now_ns: int) -> None:
-        handover = case.handover
+    def _let_go(self, context: ClientContext, now_ns: int) -> None:
+        handover = context.handover
         assert handover.left is not None
-        self._contexts.wait(case, until_ns=now_ns + _LEAVING_NS)
-        self._conflicts.disown(case, handover.left[1], now_ns=now_ns)
+        self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
+        self._conflicts.disown(context, handover.left[1], now_ns=now_ns)
         if handover.serves:
-            self._contexts.fire(case, Event.SERVING, now_ns=now_ns)
-        self._outbox.report("client-handed-over", client=case.client, gateway=handover.target.gateway)
+            self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
+        self._outbox.report("client-handed-over", client=context.client, gateway=handover.target.gateway)
 
-    def _take_out(self, case: ClientContext, _: int) -> None:
-        assert case.handover.left is not None
-        self._removals.take_out(case, *case.handover.left)
+    def _take_out(self, context: ClientContext, _: int) -> None:
+        assert context.handover.left is not None
+        self._removals.take_out(context, *context.handover.left)

@@ -15,10 +15,10 @@ from gossipsa.identifiers import IpAddress
 _MS = 1_000_000
 HEARING_NS = 1_500 * _MS
 """How long to wait for a gateway's list. It is sent within a second; the rest allows for the network."""
-_HEARING_MAX_NS = 10_000 * _MS
+_FIRST_LIST_DELAY_MAX_NS = 10_000 * _MS
 """The longest delay of the first list, even if further gateways keep appearing."""
 _REPEAT_NS = 60_000 * _MS
-"""Interval at which an unchanged list is resent, so that the IKE daemon retries failed reservations."""
+"""Interval at which an unchanged list is resent, so that the IKE daemon can catch up."""
 
 
 class KeptAddresses:
@@ -31,7 +31,7 @@ class KeptAddresses:
         """When a gateway last became reachable."""
         self._told: frozenset[IpAddress] | None = None
         """The list as last sent; None before the first."""
-        self._told_ns = 0
+        self._sent_ns = 0
 
     def gateway_alive(self, *, now_ns: int) -> None:
         self._came_ns = now_ns
@@ -50,8 +50,10 @@ class KeptAddresses:
         if self._first_ns is None:
             # Clients that we have just released are reported by the gateways that now take them over.
             self._first_ns = self._came_ns = now_ns
-        if self._told is None and now_ns < min(self._came_ns + HEARING_NS, self._first_ns + _HEARING_MAX_NS):
+        if self._told is None and now_ns < min(
+            self._came_ns + HEARING_NS, self._first_ns + _FIRST_LIST_DELAY_MAX_NS
+        ):
             return
-        if (held is not self._told and held != self._told) or now_ns - self._told_ns >= _REPEAT_NS:
-            self._told, self._told_ns = held, now_ns
+        if (held is not self._told and held != self._told) or now_ns - self._sent_ns >= _REPEAT_NS:
+            self._told, self._sent_ns = held, now_ns
             self._outbox.do(KeepAddresses(addresses=tuple(held)))

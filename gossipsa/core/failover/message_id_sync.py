@@ -47,7 +47,7 @@ _ANSWER_NS = 1_000_000_000
 """A reachable client answers within this time."""
 _REKEY_OF_ALL_NS = 3_000_000_000
 """A reachable client answers within this time even while the IKE daemon rekeys all its clients."""
-_ASKING_NS = 200_000_000
+_REPORT_DELAY_NS = 200_000_000
 """The IKE daemon reports its requests and responses to us within this time."""
 
 
@@ -59,8 +59,8 @@ class MessageIdSync(FailoverComponent):
         self._used_message_ids = used_message_ids
         self._ignored: list[ClientContext] = []
         """Clients with an ignored request, to be corrected at the end of this run of the core."""
-        self._deadlines.on(Due.UNANSWERED, self._make_up_for_lost)
-        self._deadlines.on(Due.IGNORED, lambda case, _: self._ignored.append(case))
+        self._deadlines.on(Due.UNANSWERED, self._resend_lost)
+        self._deadlines.on(Due.IGNORED, lambda context, _: self._ignored.append(context))
 
     # Reports from the IKE daemon
 
@@ -97,7 +97,7 @@ class MessageIdSync(FailoverComponent):
         )
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare:
-            self._ask_again(case)
+            self._repeat_rekeys(case)
 
     def asks(self, case: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon is about to send the client a request, which it will report later."""
@@ -108,12 +108,12 @@ class MessageIdSync(FailoverComponent):
             # mark: unanswered-request-recovered
             window.await_answer_to(case.ike_sa.message_id_initiator or None)
         if window is not None:
-            window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
+            window.await_ike_daemon(until_ns=now_ns + _REPORT_DELAY_NS)
 
     def changed(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle the IKE daemon's update of a client, which may show that it has sent a request."""
         if case.installed.found_asking is not None:
-            _doubt_left_out(case, case.installed.found_asking, now_ns)
+            _detect_skipped_ids(case, case.installed.found_asking, now_ns)
         window = case.window
         if window is None:
             return
@@ -122,7 +122,7 @@ class MessageIdSync(FailoverComponent):
             window.await_answer_to(None)
         # mark: client-ahead-again
         if window.taken_below(ike_sa.message_id_responder):
-            self._ask_again(case)
+            self._repeat_rekeys(case)
         if (
             window.first_asked is not None
             and ike_sa.message_id_initiator > window.first_asked
@@ -130,21 +130,21 @@ class MessageIdSync(FailoverComponent):
         ):
             self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
 
-    def _ask_again(self, case: ClientContext) -> None:
+    def _repeat_rekeys(self, context: ClientContext) -> None:
         """Repeat the rekeys that the IKE daemon postponed when its message IDs were changed.
 
         It would otherwise resume them only with its next request.
         """
-        if case.is_contested:
+        if context.is_contested:
             return
-        client, state = case.client, case.record.state
+        client, state = context.client, context.record.state
         if state.is_bare:
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
             self._outbox.do(RekeyUnknownChildren(client=client))
         if refuses_child_rekeys(state.ike_sa):
             return
-        for outbound_spi in self._replicator.keys_to_replace(case.record):
+        for outbound_spi in self._replicator.keys_to_replace(context.record):
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 
     # Messages from the client
@@ -154,11 +154,11 @@ class MessageIdSync(FailoverComponent):
         ike_sa, window = case.ike_sa, case.window
         if header.is_response:
             if window and header.message_id >= window.first_unanswered and is_authentic(data, ike_sa):
-                self._hear_answer(case, window, header.message_id, now_ns)
+                self._handle_response(case, window, header.message_id, now_ns)
         elif _is_ignored(case, header.message_id) and is_authentic(data, ike_sa):
             (window or _begin(case, now_ns)).note_ignored(header.message_id)
             if not self._deadlines.has(Due.IGNORED, case):
-                self._deadlines.set(Due.IGNORED, case, now_ns + _ASKING_NS)
+                self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
         elif window is not None and window.made_up_ns is not None:
             is_overdue = now_ns >= window.made_up_ns + _ANSWER_NS and not case.is_contested
             # mark: recent-request-overdue
@@ -176,34 +176,36 @@ class MessageIdSync(FailoverComponent):
             # mark: outstanding-requests-follow-client
             self._used_message_ids.begin_again(case, now_ns=now_ns)
 
-    def _hear_answer(self, case: ClientContext, window: IkeWindow, message_id: int, now_ns: int) -> None:
+    def _handle_response(
+        self, context: ClientContext, window: IkeWindow, message_id: int, now_ns: int
+    ) -> None:
         if window.first_asked is not None and message_id >= window.first_asked:
             window.stop_doubting()
-            self._deadlines.cancel(Due.UNANSWERED, case)
+            self._deadlines.cancel(Due.UNANSWERED, context)
         if message_id >= window.answered:
             window.note_answer(message_id)
             # The IKE daemon may send its next request immediately.
-            window.await_ike_daemon(until_ns=now_ns + _ASKING_NS)
+            window.await_ike_daemon(until_ns=now_ns + _REPORT_DELAY_NS)
 
     # Corrections
 
-    def _make_up_for_lost(self, case: ClientContext, now_ns: int) -> None:
-        window = case.window
+    def _resend_lost(self, context: ClientContext, now_ns: int) -> None:
+        window = context.window
         if window is None or window.first_asked is None:
             return
         # mark: found-client-contested
-        if (window.is_found and case.is_contested) or (window.left_out is not None and case.in_move):
+        if (window.is_found and context.is_contested) or (window.left_out is not None and context.in_move):
             # Our request would draw the client back from a gateway that serves it, or is about to.
-            self._deadlines.set(Due.UNANSWERED, case, now_ns + _ANSWER_NS)
+            self._deadlines.set(Due.UNANSWERED, context, now_ns + _ANSWER_NS)
             return
         if window.is_found:
-            asked = case.ike_sa.message_id_initiator - 1
+            asked = context.ike_sa.message_id_initiator - 1
             # mark: skipped-requests-recovered
             lost = range(max(0, asked - LEFT_OUT_MAX), asked)
             window.note_resent(now_ns)
         elif window.left_out is None:
             lost = range(window.first_asked - 1, window.first_asked)
-        elif case.behind is None:
+        elif context.behind is None:
             lost = range(window.left_out, window.first_asked)
         else:
             # The skipped IDs are already among the outstanding requests.
@@ -211,7 +213,7 @@ class MessageIdSync(FailoverComponent):
         window.stop_doubting()
         if lost:
             # mark: lost-requests-filled
-            self._used_message_ids.fill(case, lost, is_first_known=True, now_ns=now_ns)
+            self._used_message_ids.fill(context, lost, is_first_known=True, now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
         """Tell the IKE daemon to expect the requests that it has ignored.
@@ -219,61 +221,61 @@ class MessageIdSync(FailoverComponent):
         Call last in a run of the core, when it is known which requests the IKE daemon is about to send.
         """
         ignored, self._ignored = self._ignored, []
-        for case in ignored:
-            client, window = case.client, case.window
-            if window is None or window.ignored is None or not _is_ignored(case, window.ignored):
+        for context in ignored:
+            client, window = context.client, context.window
+            if window is None or window.ignored is None or not _is_ignored(context, window.ignored):
                 continue
             # mark: ignored-request-postponed
-            if _may_be_answered(case) or now_ns < window.told_ns:
-                self._deadlines.set(Due.IGNORED, case, now_ns + _ASKING_NS)
+            if _may_be_answered(context) or now_ns < window.told_ns:
+                self._deadlines.set(Due.IGNORED, context, now_ns + _REPORT_DELAY_NS)
                 continue
-            is_repeated = window.ignored < case.ike_sa.message_id_responder
+            is_repeated = window.ignored < context.ike_sa.message_id_responder
             # mark: client-ahead-reported
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             # mark: ignored-request-expected
             self._outbox.do(ExpectRequest(client=client, message_id=window.ignored, is_repeated=is_repeated))
 
 
-def _begin(case: ClientContext, now_ns: int) -> IkeWindow:
+def _begin(context: ClientContext, now_ns: int) -> IkeWindow:
     """Start tracking a client that was in sync so far, allowing time for a pending request's response."""
     window = IkeWindow(
-        ike_sa=case.ike_sa.spis,
-        answered=case.ike_sa.message_id_initiator,
-        expected=expected_when_found(case),
+        ike_sa=context.ike_sa.spis,
+        answered=context.ike_sa.message_id_initiator,
+        expected=expected_when_found(context),
         told_ns=now_ns + _ANSWER_NS,
     )
-    case.track_window(window)
+    context.track_window(window)
     return window
 
 
-def _doubt_left_out(case: ClientContext, by_record: SentRequest, now_ns: int) -> None:
+def _detect_skipped_ids(context: ClientContext, by_record: SentRequest, now_ns: int) -> None:
     """Detect message IDs that the previous instance reserved for a switchover, but did not replicate.
 
     An IKE daemon that is ahead of an adopted record has either sent requests or skipped reserved IDs. After
     skipping, it can have sent at most one request, because the client cannot answer it.
     """
-    ahead = case.ike_sa.message_id_initiator - by_record.message_id
-    is_same = case.ike_sa.spis == by_record.spis
+    ahead = context.ike_sa.message_id_initiator - by_record.message_id
+    is_same = context.ike_sa.spis == by_record.spis
     if ahead or not is_same:
-        case.installed.ike_daemon_moved_on()
-    if is_same and ahead in (RESERVED, RESERVED + 1) and case.behind is None and case.in_move is None:
-        window = case.window or _begin(case, now_ns)
+        context.installed.ike_daemon_moved_on()
+    if is_same and ahead in (RESERVED, RESERVED + 1) and context.behind is None and context.in_move is None:
+        window = context.window or _begin(context, now_ns)
         if window.first_asked is None:
             # mark: unreplicated-skipped-ids
             window.doubt_skipped(range(by_record.message_id, by_record.message_id + RESERVED))
 
 
-def _may_be_answered(case: ClientContext) -> bool:
+def _may_be_answered(context: ClientContext) -> bool:
     """True if the IKE daemon awaits a response that can still arrive.
 
     It keeps sending to a roamed client's old address until it accepts one of the client's requests.
     """
-    return case.is_asked and case.remote == case.ike_sa.remote
+    return context.is_asked and context.remote == context.ike_sa.remote
 
 
-def _is_ignored(case: ClientContext, message_id: int) -> bool:
+def _is_ignored(context: ClientContext, message_id: int) -> bool:
     """True for a request that the IKE daemon neither accepts nor has a cached response for."""
-    expected, window = case.ike_sa.message_id_responder, case.window
-    by_record = window.expected if window is not None else expected_when_found(case)
+    expected, window = context.ike_sa.message_id_responder, context.window
+    by_record = window.expected if window is not None else expected_when_found(context)
     # The previous request also counts if its cached response was lost with the former owner.
     return message_id > expected or (message_id == expected - 1 and by_record == expected)

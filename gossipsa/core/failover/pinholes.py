@@ -28,7 +28,7 @@ DOORS_MAX = 4
 OPEN_NS = 65_000_000_000
 """Lifetime of a pinhole after a keepalive. Agents send one every 20 s, and two in a row may be lost."""
 
-_ASKING_NS = 200_000_000_000
+_AGENT_TIMEOUT_NS = 200_000_000_000
 """How long an agent counts as running after it asked for the standbys, which it does every minute."""
 
 
@@ -79,7 +79,7 @@ class NatPinholes:
     def of(self, client: ClientId, *, now_ns: int) -> tuple[Endpoint, ...]:
         """The client's open pinholes, oldest first."""
         known = self._pinholes.get(client, {})
-        return tuple(door for door, knocked_ns in known.items() if now_ns < knocked_ns + OPEN_NS)
+        return tuple(pinhole for pinhole, keepalive_ns in known.items() if now_ns < keepalive_ns + OPEN_NS)
 
     def seen_at(self, client: ClientId, known: Endpoint, *, now_ns: int) -> Endpoint:
         """The endpoint from which the client's packets will probably reach us.
@@ -87,7 +87,7 @@ class NatPinholes:
         Many NATs use a different port for each destination, but few a different address. If there are several
         pinholes at the known address, one may be forged from behind the same NAT, so `known` is returned.
         """
-        beside = [door for door in self.of(client, now_ns=now_ns) if door.address == known.address]
+        beside = [pinhole for pinhole in self.of(client, now_ns=now_ns) if pinhole.address == known.address]
         return beside[0] if len(beside) == 1 else known
 
     def hear(self, event: PinholeKeepaliveReceived, *, now_ns: int) -> ClientId | None:
@@ -96,24 +96,26 @@ class NatPinholes:
         if record is None:
             self._answer(event, now_ns)
             return None
-        open_doors = self.of(record.client, now_ns=now_ns)
-        is_new = event.source not in open_doors
-        if is_new and len(open_doors) >= DOORS_MAX:
+        open_pinholes = self.of(record.client, now_ns=now_ns)
+        is_new = event.source not in open_pinholes
+        if is_new and len(open_pinholes) >= DOORS_MAX:
             return None
         known = self._pinholes.pop(record.client, {})
-        self._pinholes[record.client] = {door: known[door] for door in open_doors} | {event.source: now_ns}
+        self._pinholes[record.client] = {pinhole: known[pinhole] for pinhole in open_pinholes} | {
+            event.source: now_ns
+        }
         return record.client if is_new else None
 
     def forget_closed(self, *, now_ns: int) -> None:
         """Expire pinholes and silent agents. Call once a second."""
         while self._pinholes:
-            client, doors = next(iter(self._pinholes.items()))
-            if now_ns < max(doors.values()) + OPEN_NS:
+            client, pinholes = next(iter(self._pinholes.items()))
+            if now_ns < max(pinholes.values()) + OPEN_NS:
                 break
             del self._pinholes[client]
         while self._own:
             client, asked_ns = next(iter(self._own.items()))
-            if now_ns < asked_ns + _ASKING_NS:
+            if now_ns < asked_ns + _AGENT_TIMEOUT_NS:
                 break
             del self._own[client]
 

@@ -27,10 +27,10 @@ LOOKED_AT_AT_ONCE = 1_024
 """Clients examined per drain step: about 3 ms of work. Those that cannot move yet are examined repeatedly."""
 
 
-_WISH_INTERVAL_NS = 200 * _MS
-_WISH_PATIENCE_NS = 20_000 * _MS
+_REQUEST_INTERVAL_NS = 200 * _MS
+_REQUEST_TIMEOUT_NS = 20_000 * _MS
 """How long a requested move is retried, which gives the target time to get a copy."""
-_WISHES_MAX = 64
+_REQUESTS_MAX = 64
 
 
 class MoveClient(Input, frozen=True):
@@ -49,15 +49,15 @@ class PlannedMoves(FailoverComponent):
         self._handovers = handovers
         self._is_draining = False
         self._is_empty = False
-        self._looked_at = 0
+        self._drain_position = 0
         """The drain's position in the list of our clients."""
         self._back_since_ns: dict[GatewayName, int] = {}
         self._returning: deque[ClientId] = deque()
         self._unsearched: deque[ClientId] = deque()
         self._due_ns: int | None = None
-        self._wishes: dict[ClientId, tuple[GatewayName | None, int]] = {}
+        self._requests: dict[ClientId, tuple[GatewayName | None, int]] = {}
         """Requested moves: the target, and the deadline for retries."""
-        self._wishes_due_ns = 0
+        self._requests_due_ns = 0
 
     def drain(self, *, draining: bool, now_ns: int) -> None:
         """Start or stop draining this gateway."""
@@ -80,9 +80,9 @@ class PlannedMoves(FailoverComponent):
 
     def wish(self, event: MoveClient, *, now_ns: int) -> None:
         """Queue a requested move. Ignored if we do not own the client, or too many moves are queued."""
-        if event.client in self._replicator and len(self._wishes) < _WISHES_MAX:
-            self._wishes[event.client] = (event.to, now_ns + _WISH_PATIENCE_NS)
-            self._wishes_due_ns = now_ns
+        if event.client in self._replicator and len(self._requests) < _REQUESTS_MAX:
+            self._requests[event.client] = (event.to, now_ns + _REQUEST_TIMEOUT_NS)
+            self._requests_due_ns = now_ns
 
     def tick(self, *, now_ns: int) -> None:
         if self._due_ns is not None and now_ns >= self._due_ns:
@@ -91,12 +91,12 @@ class PlannedMoves(FailoverComponent):
                 self._drain(now_ns)
             elif self._settings.return_after_ns:
                 self._return(now_ns)
-        if self._wishes and now_ns >= self._wishes_due_ns:
-            self._wishes_due_ns = now_ns + _WISH_INTERVAL_NS
-            self._grant_wishes(now_ns)
+        if self._requests and now_ns >= self._requests_due_ns:
+            self._requests_due_ns = now_ns + _REQUEST_INTERVAL_NS
+            self._start_requested(now_ns)
 
     def next_deadline_ns(self) -> int | None:
-        return earliest(self._due_ns, self._wishes_due_ns if self._wishes else None)
+        return earliest(self._due_ns, self._requests_due_ns if self._requests else None)
 
     def _drain(self, now_ns: int) -> None:
         self._due_ns = now_ns + _DRAIN_INTERVAL_NS
@@ -108,18 +108,18 @@ class PlannedMoves(FailoverComponent):
         # New clients can still connect, until the operator stops directing them here.
         self._is_empty = False
         room = 2 * self._settings.moves_at_once_max - len(self._handovers)
-        first = self._looked_at if self._looked_at < len(self._replicator) else 0
-        self._looked_at = first + LOOKED_AT_AT_ONCE
-        for owned in islice(self._replicator.owned(), first, self._looked_at):
+        first = self._drain_position if self._drain_position < len(self._replicator) else 0
+        self._drain_position = first + LOOKED_AT_AT_ONCE
+        for owned in islice(self._replicator.owned(), first, self._drain_position):
             if room <= 0:
                 # No slot is free: resume with this batch next time.
-                self._looked_at = first
+                self._drain_position = first
                 break
             client = owned.record.client
             if self._advertised_addresses.moves_with_address(owned.record):
                 continue
             if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
-                target = self._next_taker(owned)
+                target = self._first_standby(owned)
                 if target is not None:
                     self._handovers.begin(client, target, now_ns=now_ns)
                     room -= 1
@@ -136,7 +136,7 @@ class PlannedMoves(FailoverComponent):
         if nearest:
             self._replicator.invite(client, nearest[client[0] % len(nearest)])
 
-    def _next_taker(self, owned: OwnedRecord) -> GatewayInstance | None:
+    def _first_standby(self, owned: OwnedRecord) -> GatewayInstance | None:
         """The first replica whose current copy would let it take the client over."""
         takers = owned.takers()
         return next(
@@ -192,14 +192,14 @@ class PlannedMoves(FailoverComponent):
             return None
         return self._peers.holder(name) if now_ns - since_ns >= self._settings.return_after_ns else None
 
-    def _grant_wishes(self, now_ns: int) -> None:
-        for client, (to, until_ns) in tuple(self._wishes.items()):
+    def _start_requested(self, now_ns: int) -> None:
+        for client, (to, until_ns) in tuple(self._requests.items()):
             owned = self._replicator.get(client)
             if owned is not None and now_ns < until_ns:
-                target = self._next_taker(owned) if to is None else self._peers.holder(to)
+                target = self._first_standby(owned) if to is None else self._peers.holder(to)
                 if target is None or not self._is_fit(target) or not self._move(owned, target, now_ns):
                     continue
-            del self._wishes[client]
+            del self._requests[client]
 
     def _move(self, owned: OwnedRecord, to: GatewayInstance, now_ns: int) -> bool:
         """Start a switchover. Returns False if the target needs a copy first, or refuses the client."""

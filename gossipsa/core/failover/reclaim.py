@@ -29,7 +29,7 @@ from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
-_UNTAKEN_MAX = 8
+_OUTSTANDING_MAX = 8
 """A client with this many outstanding requests is reclaimed with those, without new message IDs."""
 _ACTIVATION_NS = 50_000_000
 """Delay before checking again whether a client that has just answered us is being served."""
@@ -52,7 +52,7 @@ class Reclaim(FailoverComponent):
         self._ceilings = ceilings
         self._due: dict[ClientId, ClientContext] = {}
         """Clients whose reclaim is due and waiting for a free slot."""
-        self._deadlines.on(Due.CALL_BACK, lambda case, _: self._hurry(case))
+        self._deadlines.on(Due.CALL_BACK, lambda context, _: self._reclaim_now(context))
         self._contexts.attach(self, "reclaims")
 
     @property
@@ -88,32 +88,36 @@ class Reclaim(FailoverComponent):
         now_ns: int,
     ) -> None:
         """Schedule a reclaim of a client that another gateway gave up. See `ForeignRedirect`."""
-        case = self._contexts.open(client)
-        self._end_call(case, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told))
+        context = self._contexts.open(client)
+        self._end_foreign_redirect(
+            context, ForeignRedirect(by, next_message_id, ended_ns=now_ns, was_told=was_told)
+        )
         self._conflicts.rival_yielded(client, by.gateway, now_ns=now_ns)
         # mark: reclaim-before-rekey
-        if case.is_ours and self._is_heard_anyway(case):
-            self._hurry(case)
+        if context.is_ours and self._uses_service_address(context):
+            self._reclaim_now(context)
 
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """End the redirects of a gateway that failed, left or restarted, and will never report them."""
-        for case in self._contexts:
-            call = case.open_call
+        for context in self._contexts:
+            call = context.open_call
             # mark: redirecting-gateway-lost
             if call is not None and call.taker.gateway == name:
-                self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
+                self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
 
     def gateway_restarted(self, gateway: GatewayInstance, *, now_ns: int) -> None:
         """Reclaim the clients taken from a restarted gateway that do not answer our IKE daemon.
 
         Its previous instance may have reclaimed them, and died before reporting that.
         """
-        self._backlog.begin(partial(self._call_if_asked, gateway), self._replicator.clients(), now_ns=now_ns)
+        self._backlog.begin(
+            partial(self._reclaim_if_unanswered, gateway), self._replicator.clients(), now_ns=now_ns
+        )
 
-    def _call_if_asked(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
-        case = self._contexts.ours(client)
+    def _reclaim_if_unanswered(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
+        context = self._contexts.ours(client)
         # mark: former-owner-may-have-reclaimed
-        if case is not None and case.is_asked and former.gateway in case.record.former_owners:
+        if context is not None and context.is_asked and former.gateway in context.record.former_owners:
             self.left_to_us(client, former, now_ns=now_ns)
 
     def ask(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
@@ -132,65 +136,65 @@ class Reclaim(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         """Start the due reclaims, except for clients that are evidently still here."""
         while self._due and self.has_room:
-            case = self._due.pop(next(iter(self._due)))
-            if case.state is State.ACTIVATING:
-                self._deadlines.set(Due.CALL_BACK, case, now_ns + _ACTIVATION_NS)
+            context = self._due.pop(next(iter(self._due)))
+            if context.state is State.ACTIVATING:
+                self._deadlines.set(Due.CALL_BACK, context, now_ns + _ACTIVATION_NS)
                 continue
-            call = case.take_ended_call()
-            self._contexts.note_changed(case)
-            if call is None or not case.is_ours or self._is_here(case, call):
+            call = context.take_ended_call()
+            self._contexts.note_changed(context)
+            if call is None or not context.is_ours or self._is_here(context, call):
                 continue
             # mark: reclaim-waits-for-conflict
-            if case.state is not State.OURS or case.is_contested:
+            if context.state is not State.OURS or context.is_contested:
                 # Postpone: the client's packets must first decide between us and a rival that has it too.
-                self._end_call(case, msgspec.structs.replace(call, ended_ns=now_ns))
+                self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
             handover = ClientHandover(call.taker, next_message_id=call.next_message_id)
-            self._contexts.begin_move(case, handover, Event.GAVE_UP, now_ns=now_ns)
+            self._contexts.begin_move(context, handover, Event.GAVE_UP, now_ns=now_ns)
 
-    def _end_call(self, case: ClientContext, call: ForeignRedirect) -> None:
+    def _end_foreign_redirect(self, context: ClientContext, call: ForeignRedirect) -> None:
         """Note that another gateway's redirect has ended, and schedule the reclaim. Repeats are ignored."""
-        known = case.ended_call
-        case.note_open_call(None)
+        known = context.ended_call
+        context.note_open_call(None)
         if known is None or (call.was_told and not known.was_told):
-            case.note_ended_call(call)
-            self._deadlines.set(Due.CALL_BACK, case, call.ended_ns + PATIENCE_NS)
+            context.note_ended_call(call)
+            self._deadlines.set(Due.CALL_BACK, context, call.ended_ns + PATIENCE_NS)
         elif call.was_told and call.taker != known.taker:
             # Packets received since the first gateway's redirect prove nothing about this later one.
             # mark: second-redirect-raises-message-id
             next_message_id = max(call.next_message_id, known.next_message_id)
-            case.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
+            context.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
         # mark: redirect-confirmed-later
         elif known.was_told and not call.was_told:
             # The client was redirected and is now sending to another gateway, so do not wait.
-            self._hurry(case)
+            self._reclaim_now(context)
 
-    def _hurry(self, case: ClientContext) -> None:
-        self._deadlines.cancel(Due.CALL_BACK, case)
-        self._due[case.client] = case
+    def _reclaim_now(self, context: ClientContext) -> None:
+        self._deadlines.cancel(Due.CALL_BACK, context)
+        self._due[context.client] = context
 
-    def _is_here(self, case: ClientContext, call: ForeignRedirect) -> bool:
+    def _is_here(self, context: ClientContext, call: ForeignRedirect) -> bool:
         """True if we have sent the client a reclaim since the other redirect, or received its packets."""
-        if case.whereabouts.called_ns > call.ended_ns:
+        if context.whereabouts.called_ns > call.ended_ns:
             return True
         since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
-        return case.whereabouts.is_heard_since(since_ns) and not self._is_heard_anyway(case)
+        return context.whereabouts.is_heard_since(since_ns) and not self._uses_service_address(context)
 
-    def _is_heard_anyway(self, case: ClientContext) -> bool:
+    def _uses_service_address(self, context: ClientContext) -> bool:
         """True for a client of a service address, whose packets arrive here whichever redirect it took."""
-        return self._advertised_addresses.is_service_address(case.ike_sa.local.address)
+        return self._advertised_addresses.is_service_address(context.ike_sa.local.address)
 
     # Sending the reclaim
 
-    def _recall(self, case: ClientContext, now_ns: int) -> None:
-        handover, state = case.handover, case.record.state
+    def _recall(self, context: ClientContext, now_ns: int) -> None:
+        handover, state = context.handover, context.record.state
         if handover.is_called:
             self._outbox.report(
                 "handover-failed",
-                client=case.client,
+                client=context.client,
                 gateway=handover.target.gateway,
-                detail=case.cause.value,
+                detail=context.cause.value,
             )
         # mark: reclaim-after-ike-rekey
         if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
@@ -200,13 +204,13 @@ class Reclaim(FailoverComponent):
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway's message ID may refer to the previous IKE_SA.
             handover.note_next_message_id(0)
-        message_ids = _expected_by(case, now_ns)
+        message_ids = _expected_by(context, now_ns)
         end = max(message_ids) + 2
-        earlier = handover.reserved or self._used_message_ids.resume(case)
+        earlier = handover.reserved or self._used_message_ids.resume(context)
         if earlier is not None:
             # Our IKE daemon has skipped the earlier redirect's IDs, but the client may still expect them.
             left = [each for each in earlier.message_ids_left() if each >= handover.next_message_id]
-            if len(left) >= _UNTAKEN_MAX:
+            if len(left) >= _OUTSTANDING_MAX:
                 message_ids, end = left, earlier.end_message_id
             else:
                 # The client cannot have accepted any request that our IKE daemon sent above those IDs.
@@ -214,49 +218,51 @@ class Reclaim(FailoverComponent):
                 asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
                 message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
         handover.reclaim_with(
-            self._used_message_ids.stay_here(case, message_ids, earlier, was_called=handover.is_called)
+            self._used_message_ids.stay_here(context, message_ids, earlier, was_called=handover.is_called)
         )
         if handover.redirect is None:
-            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         # Skip all IDs that may be tried now, so that our IKE daemon does not use one of them meanwhile.
         handover.redirect.lead_to(end)
-        self._send_redirect(case, now_ns)
+        self._send_redirect(context, now_ns)
 
-    def _send_redirect(self, case: ClientContext, now_ns: int) -> None:
-        handover = case.handover
+    def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
+        handover = context.handover
         assert handover.redirect is not None
         # mark: reclaim-follows-client
-        handover.redirect.remote = case.remote
+        handover.redirect.remote = context.remote
         sending = handover.redirect.next_sending()
-        if sending is None or (handover.rival is not None and handover.sendings >= self._asked_max(handover)):
-            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
+        if sending is None or (
+            handover.rival is not None and handover.sendings >= self._sendings_max(handover)
+        ):
+            self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
         handover.queue_sending(requests)
         # If the IKE daemon must skip IDs first, `activated` sends the requests.
-        if not self._used_message_ids.skip(case, handover.redirect):
-            self._send_unsent(case, until_ns=now_ns + wait_ns)
+        if not self._used_message_ids.skip(context, handover.redirect):
+            self._send_unsent(context, until_ns=now_ns + wait_ns)
 
-    def _asked_max(self, handover: ClientHandover) -> int:
+    def _sendings_max(self, handover: ClientHandover) -> int:
         """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
 
-    def _send_unsent(self, case: ClientContext, *, until_ns: int) -> None:
-        handover = case.handover
+    def _send_unsent(self, context: ClientContext, *, until_ns: int) -> None:
+        handover = context.handover
         assert handover.redirect is not None
         for effect in handover.redirect.as_effects(handover.take_unsent()):
             self._outbox.do(effect)
-        self._contexts.wait(case, until_ns=until_ns)
+        self._contexts.wait(context, until_ns=until_ns)
 
     def activated(self, client: ClientId, *, now_ns: int) -> None:
         """Send the waiting requests, now that our IKE daemon has skipped their message IDs or has failed
         to."""
-        case = self._contexts.ours(client)
-        if case is not None and case.in_move is not None:
-            case.handover.reservation_applied()
-            if case.handover.unsent is not None:
-                self._send_unsent(case, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
+        context = self._contexts.ours(client)
+        if context is not None and context.in_move is not None:
+            context.handover.reservation_applied()
+            if context.handover.unsent is not None:
+                self._send_unsent(context, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
 
     def call_now(self, case: ClientContext, *, now_ns: int) -> None:
         """Send the reclaim immediately, because the path to the client has just opened."""
@@ -270,39 +276,39 @@ class Reclaim(FailoverComponent):
 
     # Finishing
 
-    def _keep(self, case: ClientContext, now_ns: int) -> None:
-        handover, cause = case.handover, case.cause
+    def _keep(self, context: ClientContext, now_ns: int) -> None:
+        handover, cause = context.handover, context.cause
         redirect, rival = handover.redirect, handover.rival
         # A rival that restarted has lost the client too, and one that is cut off may have given it up.
         name = handover.other.gateway
         is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)
         if rival is not None and cause is Event.UNANSWERED and is_there:
-            self._conflicts.give_up(case, rival, now_ns=now_ns)
+            self._conflicts.give_up(context, rival, now_ns=now_ns)
             return
         if cause is not Event.CANCELLED:
-            case.whereabouts.stayed(now_ns)
+            context.whereabouts.stayed(now_ns)
         if redirect is not None:
             # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
                 # Otherwise we have not tried the message IDs that follow another gateway's redirect.
-                case.whereabouts.reclaimed(now_ns)
+                context.whereabouts.reclaimed(now_ns)
             if cause is Event.ANSWERED:
                 # The target may have taken the client over without reporting it.
                 target = handover.target
-                other = rival or Rival(target.gateway, Epoch(case.record.epoch.counter + 1, target.boot))
-                self._conflicts.overtake(case, other, last_redirect=redirect.answered, now_ns=now_ns)
+                other = rival or Rival(target.gateway, Epoch(context.record.epoch.counter + 1, target.boot))
+                self._conflicts.overtake(context, other, last_redirect=redirect.answered, now_ns=now_ns)
                 # mark: answer-before-reclaim
-                was_left_to_us = case.ended_call is not None
+                was_left_to_us = context.ended_call is not None
                 if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
                     # Another gateway may have sent under these keys. This answer ends all reclaims.
-                    self._ceilings.go_above_target(case, now_ns=now_ns)
-            self._used_message_ids.catch_up(case, redirect, is_told=handover.unsent is None, now_ns=now_ns)
+                    self._ceilings.go_above_target(context, now_ns=now_ns)
+            self._used_message_ids.catch_up(context, redirect, is_told=handover.unsent is None, now_ns=now_ns)
         elif handover.reserved is not None:
-            self._used_message_ids.catch_up(case, handover.reserved, was_called=False, now_ns=now_ns)
-        self._outbox.report("client-kept", client=case.client, detail=cause.value)
+            self._used_message_ids.catch_up(context, handover.reserved, was_called=False, now_ns=now_ns)
+        self._outbox.report("client-kept", client=context.client, detail=cause.value)
         if rival is not None and redirect is None:
             # The client has not shown yet which gateway it uses.
-            self._conflicts.meet(case, rival, now_ns=now_ns)
+            self._conflicts.meet(context, rival, now_ns=now_ns)
 
     def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle an answer that arrives after the reclaim timed out. The record proves it to any rival."""
@@ -311,14 +317,14 @@ class Reclaim(FailoverComponent):
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
 
 
-def _expected_by(case: ClientContext, now_ns: int) -> Sequence[int]:
+def _expected_by(context: ClientContext, now_ns: int) -> Sequence[int]:
     """The message IDs that the client may expect, the most likely first."""
-    handover = case.handover
-    first = max(handover.next_message_id, case.ike_sa.message_id_initiator)
+    handover = context.handover
+    first = max(handover.next_message_id, context.ike_sa.message_id_initiator)
     if not handover.is_called or handover.reserved is not None:
         # No other gateway had a reason to use a higher message ID on this IKE_SA.
         return (first,)
-    if case.whereabouts.is_heard_since(now_ns - FRESH_NS):
+    if context.whereabouts.is_heard_since(now_ns - FRESH_NS):
         return (first, first + 1, first + 2, first + 3)
     # The target may have used more IDs than it got answers to: at least one, if it has the client.
     return (first + 1, first + 2, first, first + 3)

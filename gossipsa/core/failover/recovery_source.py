@@ -19,7 +19,7 @@ from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, Gat
 _RETURN_RECORDS_MAX = 64
 _RETURNED_AT_ONCE = 256
 """Records per response: about 8 ms of work, and 150 kB on the TCP connection."""
-_LOOKED_AT_AT_ONCE = 8_192
+_SCAN_BATCH = 8_192
 
 
 class RecoverySource(FailoverComponent):
@@ -58,7 +58,7 @@ class RecoverySource(FailoverComponent):
         for each in sorted({*self._store.shards_of(owner.gateway), *self._replicator.shards()}):
             if each < shard:
                 continue
-            if len(records) >= _RETURNED_AT_ONCE or looked_at >= _LOOKED_AT_AT_ONCE:
+            if len(records) >= _RETURNED_AT_ONCE or looked_at >= _SCAN_BATCH:
                 return records, each
             kept = self._store.clients_of_shard(owner.gateway, each)
             owned = self._replicator.owned_in(each)
@@ -77,11 +77,11 @@ class RecoverySource(FailoverComponent):
         past the claim."""
         for client in clients:
             kept = self._store.peek(client)
-            case = self._contexts.being_taken(client)
+            context = self._contexts.being_taken(client)
             if (
                 kept is not None
                 and kept.epoch.boot != owner.boot
-                and (case is None or case.state not in PAST_CLAIM)
+                and (context is None or context.state not in PAST_CLAIM)
             ):
                 yield kept.unpack()
 
@@ -92,9 +92,9 @@ class RecoverySource(FailoverComponent):
         releases each client. If it adopts one, our epoch or the client's answer resolves the conflict.
         """
         for owned in clients:
-            case = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
-            if case is not None:
-                yield self._as_served_by(name, case.whereabouts.taken or case.record)
+            context = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
+            if context is not None:
+                yield self._as_served_by(name, context.whereabouts.taken or context.record)
 
     def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:
         """The record as a former owner may still be serving it.

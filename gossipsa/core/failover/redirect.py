@@ -273,7 +273,7 @@ class Redirect:
             self._expect(message.message_id + 1)
             return False
         self.refusal = _error_in(message)
-        if self.refusal is None and not (self._is_at_local or _tells_of_nats(message)):
+        if self.refusal is None and not (self._is_at_local or _has_nat_detection(message)):
             self.refusal = STAYS
         if self.refusal is not None:
             self._expect(message.message_id + 1)
@@ -329,7 +329,7 @@ def _cookie_in(answer: Message) -> bytes | None:
     )
 
 
-def _tells_of_nats(answer: Message) -> bool:
+def _has_nat_detection(answer: Message) -> bool:
     return any(
         isinstance(payload, Notify) and payload.type in NAT_DETECTION_TYPES for payload in answer.payloads
     )

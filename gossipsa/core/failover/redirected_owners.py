@@ -15,10 +15,10 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayInstance, GatewayName
 
 CALLED_OWNERS_MAX = 256
-_CALLING_BACK_NS = 10_000_000_000
+_RECLAIM_NS = 10_000_000_000
 """An owner that restarts within this time of the notification has not reclaimed its clients yet."""
 
-_TELLING_NS = 10_000_000_000
+_REPORTING_NS = 10_000_000_000
 """A live owner has received the reports about all its clients within this time."""
 
 
@@ -35,8 +35,8 @@ class RedirectedOwners:
         self._ours: dict[GatewayInstance, None] = {}
         self._alive_ns: dict[GatewayName, int] = {}
         """Since when each owner in `_ours` has been alive again, and receiving our reports."""
-        self._told_ns: dict[GatewayName, int] = {}
-        self._to_tell_again: dict[GatewayName, None] = {}
+        self._notified_ns: dict[GatewayName, int] = {}
+        self._to_notify_again: dict[GatewayName, None] = {}
 
     def add(self, owner: GatewayInstance) -> None:
         """Remember an owner, before one of its clients is redirected."""
@@ -47,16 +47,16 @@ class RedirectedOwners:
 
     def hear(self, sender: GatewayInstance, *, now_ns: int) -> None:
         """On a message from a gateway, notify it if our previous instance redirected any of its clients."""
-        for told in [each for each, since_ns in self._alive_ns.items() if now_ns - since_ns >= _TELLING_NS]:
+        for told in [each for each, since_ns in self._alive_ns.items() if now_ns - since_ns >= _REPORTING_NS]:
             self._forget_ours(told)
         name = sender.gateway
         if any(owner.gateway == name for owner in self._earlier):
-            self._told_ns[name] = now_ns
+            self._notified_ns[name] = now_ns
             self._earlier = {owner: None for owner in self._earlier if owner.gateway != name}
             self._remember()
         # mark: redirect-reported-again
-        elif name in self._to_tell_again:
-            del self._to_tell_again[name]
+        elif name in self._to_notify_again:
+            del self._to_notify_again[name]
         else:
             return
         self._outbox.send(name, TellOfCalls())
@@ -72,10 +72,10 @@ class RedirectedOwners:
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
         """Repeat a recent notification, which the restarted gateway has forgotten."""
-        told_ns = self._told_ns.pop(name, None)
-        if told_ns is not None and now_ns - told_ns < _CALLING_BACK_NS:
+        told_ns = self._notified_ns.pop(name, None)
+        if told_ns is not None and now_ns - told_ns < _RECLAIM_NS:
             # mark: restarted-owner-told-again
-            self._to_tell_again[name] = None
+            self._to_notify_again[name] = None
         self.gateway_alive(name, now_ns=now_ns)
 
     def _forget_ours(self, name: GatewayName) -> None:

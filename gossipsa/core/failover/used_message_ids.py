@@ -27,7 +27,7 @@ RESERVED = 2
 """Message IDs reserved for a switchover's target: one that we may just have used, and the next."""
 LEFT_OUT_MAX = 8
 """The most message IDs that a previous instance may have skipped, or another gateway may have used."""
-_TELLING_NS = 500_000_000
+_SKIP_DELAY_NS = 500_000_000
 """Our IKE daemon applies an instruction to skip message IDs within this time."""
 
 
@@ -50,21 +50,21 @@ class UsedMessageIds(FailoverComponent):
         self._tell(case, redirect)
         return True
 
-    def _tell(self, case: ClientContext, redirect: Redirect) -> None:
+    def _tell(self, context: ClientContext, redirect: Redirect) -> None:
         message_id = redirect.end_message_id
         # Update the record too: an IKE daemon that is down now will restore the client from it.
-        state = case.record.state.with_message_ids(
-            initiator=message_id, responder=case.ike_sa.message_id_responder
+        state = context.record.state.with_message_ids(
+            initiator=message_id, responder=context.ike_sa.message_id_responder
         )
-        self._replicator.change(case.client, state)
-        self._note(case, redirect)
+        self._replicator.change(context.client, state)
+        self._note(context, redirect)
         self._outbox.do(
             ActivateClient(
-                client=case.client,
-                epoch=case.record.epoch,
+                client=context.client,
+                epoch=context.record.epoch,
                 state=state,
                 message_id_initiator=message_id,
-                stays_blocked=bool(case.installed.unusable),
+                stays_blocked=bool(context.installed.unusable),
             )
         )
 
@@ -105,7 +105,7 @@ class UsedMessageIds(FailoverComponent):
             is_told: False if our IKE daemon has not skipped the used message IDs yet.
         """
         case.track_outstanding(
-            OutstandingRequests(redirect, was_called, told_ns=0 if is_told else now_ns + _TELLING_NS)
+            OutstandingRequests(redirect, was_called, told_ns=0 if is_told else now_ns + _SKIP_DELAY_NS)
         )
         self._note(case, redirect)
         self.send(case, now_ns)
@@ -132,7 +132,9 @@ class UsedMessageIds(FailoverComponent):
             # mark: untaken-requests-resent
             redirect.lead_to(known)
             case.track_outstanding(
-                OutstandingRequests(redirect, was_called=True, told_ns=now_ns + _TELLING_NS, is_untold=True)
+                OutstandingRequests(
+                    redirect, was_called=True, told_ns=now_ns + _SKIP_DELAY_NS, is_untold=True
+                )
             )
             self.send(case, now_ns)
 
@@ -235,7 +237,7 @@ class UsedMessageIds(FailoverComponent):
             if ike_sa.spis == redirect.spis and ike_sa.message_id_initiator <= redirect.end_message_id:
                 self._tell(case, redirect)
                 # mark: ike-daemon-told-of-skipped-ids
-                behind.pause(until_ns=now_ns + _TELLING_NS)
+                behind.pause(until_ns=now_ns + _SKIP_DELAY_NS)
         # mark: request-waits-for-ike-daemon
         if now_ns < behind.told_ns:
             self._deadlines.set(Due.UNTAKEN, case, behind.told_ns)
@@ -258,21 +260,21 @@ class UsedMessageIds(FailoverComponent):
         behind.count_sending()
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
-    def _note(self, case: ClientContext, redirect: Redirect) -> None:
+    def _note(self, context: ClientContext, redirect: Redirect) -> None:
         left = redirect.message_ids_left()
         first = SentRequest(spis=redirect.spis, message_id=left.start) if left else None
-        self._replicator.note_untaken(case.client, first)
+        self._replicator.note_untaken(context.client, first)
 
 
-def _lost_max(case: ClientContext) -> int:
+def _lost_max(context: ClientContext) -> int:
     """How many requests before the first known message ID the client may have missed."""
-    record = case.record
-    if record.state.is_bare and record.found_ike_sa == case.ike_sa.spis:
+    record = context.record
+    if record.state.is_bare and record.found_ike_sa == context.ike_sa.spis:
         # Until a found client answers its rekey, we cannot know what the previous instance skipped.
         return LEFT_OUT_MAX
     # The previous instance may have died before replicating the IDs that it skipped.
     # mark: skipped-ids-after-second-restart
-    return 1 if case.installed.found_ns is None else RESERVED + 1
+    return 1 if context.installed.found_ns is None else RESERVED + 1
 
 
 def expected_when_found(case: ClientContext) -> int | None:

@@ -31,17 +31,17 @@ class AwaitedKeys(FailoverComponent):
             case.installed.wait_for_rekey(_FIRST_NS)
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
-    def _ask_again(self, case: ClientContext, now_ns: int) -> None:
-        installed = case.installed
+    def _ask_again(self, context: ClientContext, now_ns: int) -> None:
+        installed = context.installed
         if not installed.unusable:
             return
         for outbound_spi in sorted(installed.unusable):
             self._outbox.do(
-                RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
+                RekeyChild(client=context.client, state=context.record.state, outbound_spi=outbound_spi)
             )
         installed.wait_for_rekey(2 * installed.rekey_wait_ns)
         if installed.rekey_wait_ns <= _LONGEST_NS:
-            self._deadlines.set(Due.NEW_KEYS, case, now_ns + installed.rekey_wait_ns)
+            self._deadlines.set(Due.NEW_KEYS, context, now_ns + installed.rekey_wait_ns)
         else:
             detail = "the client has no traffic until its CHILD_SAs are rekeyed: see charon's log"
-            self._outbox.report("rekey-overdue", client=case.client, detail=detail)
+            self._outbox.report("rekey-overdue", client=context.client, detail=detail)

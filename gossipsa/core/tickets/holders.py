@@ -22,15 +22,15 @@ from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId, Endpoint
 
 _MS = 1_000_000
-_TOLD_AT_ONCE = 10
-_TOLD_EVERY_NS = 50 * _MS
+_PROMPT_BATCH = 10
+_PROMPT_INTERVAL_NS = 50 * _MS
 """200 prompts a second, so that the resulting fetches leave room for the other agents' messages."""
-_LOOKED_AT_AT_ONCE = 1_024
+_SCAN_BATCH = 1_024
 _AGAIN_NS = (1_000 * _MS, 2_000 * _MS, 4_000 * _MS)
 """Delays between the rounds of prompts to agents that have not fetched."""
 _REKEY_NS = 30_000 * _MS
 """An IKE_SA that still exists this long after its rekey was requested is rekeyed again."""
-_PLACES_ENOUGH = 2
+_STANDBYS_ENOUGH = 2
 """A ticket that this many standbys can decrypt is good until the agent's next regular fetch."""
 
 
@@ -59,8 +59,8 @@ class TicketHolders:
         """Counts the changes to the set of gateways that can decrypt our tickets."""
         self._revocation = 0
         """The change counter at the last revocation."""
-        self._unlooked: deque[ClientId] = deque()
-        self._has_told = False
+        self._unscanned: deque[ClientId] = deque()
+        self._has_prompted = False
         """True if any agent was prompted in the current round."""
         self._repeated = 0
         self._due_ns: int | None = None
@@ -96,7 +96,7 @@ class TicketHolders:
         self._change += 1
         if is_revocation:
             self._revocation = self._change
-        self._unlooked.clear()
+        self._unscanned.clear()
         self._repeated = 0
         self._due_ns = now_ns
 
@@ -108,22 +108,22 @@ class TicketHolders:
         """
         if self._due_ns is None or now_ns < self._due_ns:
             return
-        if not self._unlooked:
-            self._unlooked.extend(self._holders)
-            self._has_told = False
+        if not self._unscanned:
+            self._unscanned.extend(self._holders)
+            self._has_prompted = False
         told = 0
-        for _ in range(min(_LOOKED_AT_AT_ONCE, len(self._unlooked))):
-            client = self._unlooked.popleft()
+        for _ in range(min(_SCAN_BATCH, len(self._unscanned))):
+            client = self._unscanned.popleft()
             holding = self._holders.get(client)
             if holding is not None and self._is_outdated(holding, keys):
-                self._has_told = True
+                self._has_prompted = True
                 yield client, holding
                 told += 1
-                if told == _TOLD_AT_ONCE:
+                if told == _PROMPT_BATCH:
                     break
-        if self._unlooked:
-            self._due_ns = now_ns + _TOLD_EVERY_NS
-        elif self._has_told and self._repeated < len(_AGAIN_NS):
+        if self._unscanned:
+            self._due_ns = now_ns + _PROMPT_INTERVAL_NS
+        elif self._has_prompted and self._repeated < len(_AGAIN_NS):
             self._due_ns = now_ns + _AGAIN_NS[self._repeated]
             self._repeated += 1
         else:
@@ -134,7 +134,7 @@ class TicketHolders:
 
     def forget_gone(self) -> None:
         """Forget clients that we no longer own, one batch per call. Call once a second."""
-        for client in tuple(islice(self._holders, _LOOKED_AT_AT_ONCE)):
+        for client in tuple(islice(self._holders, _SCAN_BATCH)):
             holding = self._holders.pop(client)
             if client in self._replicator:
                 self._holders[client] = holding
@@ -143,4 +143,4 @@ class TicketHolders:
         if holding.change == self._change:
             return False
         places = sum(name in keys for name in holding.keys)
-        return holding.change < self._revocation or places < min(len(keys), _PLACES_ENOUGH)
+        return holding.change < self._revocation or places < min(len(keys), _STANDBYS_ENOUGH)

@@ -66,7 +66,7 @@ class _Received(msgspec.Struct, frozen=True):
         return self.got_ns + self.lifetime_ns
 
 
-class _Question:
+class _KeyRequest:
     """A pending request for a gateway's first or next ticket key."""
 
     __slots__ = ("due_ns", "wait_ns")
@@ -105,8 +105,8 @@ class TicketOffice:
         """The standbys for tickets, nearest first."""
         self._chosen_ns: int | None = None
         self._keys: dict[GatewayName, _Received] = {}
-        self._questions: dict[GatewayName, _Question] = {}
-        self._unheard: dict[GatewayName, _Received] = {}
+        self._key_requests: dict[GatewayName, _KeyRequest] = {}
+        self._fallback_keys: dict[GatewayName, _Received] = {}
         """Keys of the gateways that failed last. They are used if all have failed, since we may be the one
         that is cut off."""
         self._lost: _Received | None = None
@@ -118,10 +118,10 @@ class TicketOffice:
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Answer a datagram if it is an authentic `FetchTicket` from the agent of one of our clients."""
         about = datagram.about
-        case = self._contexts.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
-        if case is None or case.ike_sa.spis != about.spis:
+        context = self._contexts.ours(self._replicator.index.with_inbound_spi(about.esp_spi))
+        if context is None or context.ike_sa.spis != about.spis:
             return
-        client, owned = case.client, case.owned
+        client, owned = context.client, context.owned
         key = _channel_key_of(owned, about.esp_spi)
         fetch = open_sealed(datagram, key=key) if key is not None else None
         if key is None or not isinstance(fetch, FetchTicket):
@@ -132,21 +132,21 @@ class TicketOffice:
         answer = seal(about, issued, key=key, nonce=self._entropy(NONCE_BYTES))
         self._outbox.do(SendIke(source=destination, destination=source, data=answer))
         self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
-        if _may_be_rekeyed(case) and self._holders.take_rekey(client, now_ns=now_ns):
+        if _may_be_rekeyed(context) and self._holders.take_rekey(client, now_ns=now_ns):
             self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
 
     def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
         """Store a ticket key that we requested."""
         identity = self._keyring.identity_of(sender)
-        if identity is None or sender not in self._questions:
+        if identity is None or sender not in self._key_requests:
             return
         # The sender may have replaced a revoked gateway of the same name.
         self._drop_revoked(now_ns)
-        self._questions.pop(sender, None)
+        self._key_requests.pop(sender, None)
         if sender not in self._keys:
             self._holders.changed(now_ns=now_ns)
         self._keys[sender] = _Received(message.key, now_ns, message.lifetime_s * _S)
-        self._unheard.pop(sender, None)
+        self._fallback_keys.pop(sender, None)
         self._givers[sender] = identity.signing_key
 
     def gateway_lost(self, name: GatewayName) -> None:
@@ -157,16 +157,16 @@ class TicketOffice:
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         """Keep a failed gateway's key as a fallback. Call right after `gateway_lost`, also on expulsion."""
         if self._lost is not None:
-            self._unheard[name], self._lost = self._lost, None
-            if len(self._unheard) > GATEWAYS_MAX:
-                del self._unheard[next(iter(self._unheard))]
+            self._fallback_keys[name], self._lost = self._lost, None
+            if len(self._fallback_keys) > GATEWAYS_MAX:
+                del self._fallback_keys[next(iter(self._fallback_keys))]
         self._drop_revoked(now_ns)
 
     def gateway_restarted(self, name: GatewayName) -> None:
         """Drop the key of a gateway that can no longer decrypt its tickets."""
         self._keys.pop(name, None)
-        self._unheard.pop(name, None)
-        self._questions.pop(name, None)
+        self._fallback_keys.pop(name, None)
+        self._key_requests.pop(name, None)
         self._chosen = tuple(each for each in self._chosen if each != name)
 
     def look_around(self, *, now_ns: int) -> None:
@@ -179,17 +179,17 @@ class TicketOffice:
 
     def tick(self, *, now_ns: int) -> None:
         """Prompt agents with outdated tickets, and request keys for as long as any client wants tickets."""
-        self._tell_outdated(now_ns)
+        self._prompt_outdated(now_ns)
         if self._wanted_ns is None:
             return
         if now_ns - self._wanted_ns >= _WANTED_NS:
             self._wanted_ns = self._chosen_ns = None
             self._chosen = ()
             self._keys.clear()
-            self._unheard.clear()
-            self._questions.clear()
+            self._fallback_keys.clear()
+            self._key_requests.clear()
             return
-        for name, question in self._questions.items():
+        for name, question in self._key_requests.items():
             if now_ns >= question.due_ns:
                 self._outbox.send(name, AskForTicketKey())
                 question.due_ns = now_ns + question.wait_ns
@@ -198,7 +198,7 @@ class TicketOffice:
     def next_deadline_ns(self) -> int | None:
         if self._wanted_ns is None:
             return self._holders.next_deadline_ns()
-        asking_ns = (each.due_ns for each in self._questions.values())
+        asking_ns = (each.due_ns for each in self._key_requests.values())
         return earliest(self._wanted_ns + _WANTED_NS, self._holders.next_deadline_ns(), *asking_ns)
 
     def _drop_revoked(self, now_ns: int) -> None:
@@ -210,7 +210,7 @@ class TicketOffice:
                 self.gateway_restarted(name)
                 self._holders.changed(is_revocation=True, now_ns=now_ns)
 
-    def _tell_outdated(self, now_ns: int) -> None:
+    def _prompt_outdated(self, now_ns: int) -> None:
         names = [each.key.name for each in self._keys.values()]
         for client, holding in self._holders.take_outdated(names, now_ns=now_ns):
             owned = self._replicator.get(client)
@@ -225,14 +225,16 @@ class TicketOffice:
             self._chosen_ns = now_ns
             self._chosen = self._nearest()
             self._keys = {name: key for name, key in self._keys.items() if name in self._chosen}
-            self._questions = {name: each for name, each in self._questions.items() if name in self._chosen}
+            self._key_requests = {
+                name: each for name, each in self._key_requests.items() if name in self._chosen
+            }
         self._ask_for_keys(now_ns)
 
     def _ask_for_keys(self, now_ns: int) -> None:
         for name in self._chosen:
             known = self._keys.get(name)
-            if name not in self._questions and (known is None or now_ns - known.got_ns >= KEY_RENEWAL_NS):
-                self._questions[name] = _Question(now_ns)
+            if name not in self._key_requests and (known is None or now_ns - known.got_ns >= KEY_RENEWAL_NS):
+                self._key_requests[name] = _KeyRequest(now_ns)
 
     def _nearest(self) -> tuple[GatewayName, ...]:
         """Select standbys across zones: the nearest of each zone, then the second nearest, and so on."""
@@ -292,16 +294,16 @@ class TicketOffice:
 
     def _sealing_keys(self) -> Mapping[GatewayName, _Received]:
         """The keys with which to encrypt tickets, that of the nearest gateway first."""
-        return {name: self._keys[name] for name in self._chosen if name in self._keys} or self._unheard
+        return {name: self._keys[name] for name in self._chosen if name in self._keys} or self._fallback_keys
 
 
 def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
     return Issued(owner=owner, edition=b"", lifetime_s=0, places=(), reason=reason), ()
 
 
-def _may_be_rekeyed(case: ClientContext) -> bool:
+def _may_be_rekeyed(context: ClientContext) -> bool:
     """False while the client awaits a response on its IKE_SA, or its ownership is contested."""
-    return not case.has_question and not case.is_contested
+    return not context.has_question and not context.is_contested
 
 
 def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:

@@ -57,7 +57,7 @@ class Newcomers(FailoverComponent):
         self._ends_ns: int | None = None
         """When the IKE daemon will have reported all clients from before our start."""
         self._found: dict[ClientId, None] = {}
-        self._untold: dict[GatewayName, dict[ClientId, None]] = {}
+        self._unacknowledged: dict[GatewayName, dict[ClientId, None]] = {}
         """For each gateway, the clients whose announcement it has not acknowledged."""
         self._bare: dict[ClientId, None] = {}
         """Clients announced by their IKE_SA alone, because the IKE daemon has not reported their networks
@@ -70,10 +70,10 @@ class Newcomers(FailoverComponent):
             return
         if self._ends_ns is None:
             self._ends_ns = now_ns + FOUND_WITHIN_NS
-        case = self._contexts.ours(client)
-        if case is not None and (now_ns < self._ends_ns or case.record.found_ike_sa is not None):
+        context = self._contexts.ours(client)
+        if context is not None and (now_ns < self._ends_ns or context.record.found_ike_sa is not None):
             self._found[client] = None
-            self._tell_all(client)
+            self._announce(client)
 
     def came(self, client: ClientId) -> None:
         """Announce a client that we own under a new epoch, if it was recovered from its ticket.
@@ -81,18 +81,18 @@ class Newcomers(FailoverComponent):
         Such a client has its old ID, and a gateway that serves it under another ID may have announced that
         too early for us to compare.
         """
-        case = self._contexts.ours(client)
-        if self._replicator.keeps_copies or case is None or case.installed.found_ns is None:
+        context = self._contexts.ours(client)
+        if self._replicator.keeps_copies or context is None or context.installed.found_ns is None:
             return
         # mark: ticket-client-announced
         if client not in self._found:
             self._found[client] = None
-            self._tell_all(client)
+            self._announce(client)
 
-    def _tell_all(self, client: ClientId) -> None:
+    def _announce(self, client: ClientId) -> None:
         for name in self._peers.live():
             if name != self._me.gateway:
-                self._untold.setdefault(name, {})[client] = None
+                self._unacknowledged.setdefault(name, {})[client] = None
 
     def gateway_joined(self, name: GatewayName) -> None:
         """Announce our found and taken-over clients to a gateway that is new or has returned."""
@@ -100,12 +100,12 @@ class Newcomers(FailoverComponent):
             return
         self._found = {client: None for client in self._found if client in self._replicator}
         if self._found:
-            self._untold[name] = dict(self._found)
-        for case in self._contexts.all_ours():
-            if case.record.former_owners:
+            self._unacknowledged[name] = dict(self._found)
+        for context in self._contexts.all_ours():
+            if context.record.former_owners:
                 # Gateways that were live at the time of the takeover were notified then.
                 # mark: ticket-owners-meet
-                self._announcer.tell(name, case.client)
+                self._announcer.tell(name, context.client)
 
     def gateway_restarted(self, other: GatewayInstance, *, now_ns: int) -> None:
         """Reclaim clients that the gateway's previous instance may have redirected by ticket after we did.
@@ -113,28 +113,28 @@ class Newcomers(FailoverComponent):
         It may have died before announcing that. Clients that have a new IKE_SA, or whose packets still reach
         us, are not reclaimed.
         """
-        for case in self._contexts.all_ours() if not self._replicator.keeps_copies else ():
-            taken = case.whereabouts.taken
+        for context in self._contexts.all_ours() if not self._replicator.keeps_copies else ():
+            taken = context.whereabouts.taken
             if (
                 taken is not None
                 and taken.is_brought
                 and taken.owner != other.gateway
-                and taken.state.ike_sa.spis == case.ike_sa.spis
+                and taken.state.ike_sa.spis == context.ike_sa.spis
             ):
                 # mark: second-ticket-redirect-reclaimed
-                self._reclaim.left_to_us(case.client, other, now_ns=now_ns)
+                self._reclaim.left_to_us(context.client, other, now_ns=now_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Repeat announcements to live gateways until they are acknowledged."""
-        if not (self._untold or self._bare) or now_ns < self._due_ns:
+        if not (self._unacknowledged or self._bare) or now_ns < self._due_ns:
             return
         self._due_ns = now_ns + _REPEAT_NS
         for client in tuple(self._bare):
-            case = self._contexts.ours(client)
-            if case is None or peer_keys(case.record.state):
+            context = self._contexts.ours(client)
+            if context is None or peer_keys(context.record.state):
                 del self._bare[client]
-                self._tell_all(client)
-        for name, clients in tuple(self._untold.items()):
+                self._announce(client)
+        for name, clients in tuple(self._unacknowledged.items()):
             if not self._peers.is_live(name):
                 # The gateway is sent everything again when it rejoins.
                 clients.clear()
@@ -143,21 +143,21 @@ class Newcomers(FailoverComponent):
             if told:
                 self._outbox.send(name, TellOfFound(clients=told))
             if not clients:
-                del self._untold[name]
+                del self._unacknowledged[name]
 
     def next_deadline_ns(self) -> int | None:
-        return self._due_ns if self._untold or self._bare else None
+        return self._due_ns if self._unacknowledged or self._bare else None
 
     def hear(self, sender: GatewayInstance, message: TellOfFound | AcknowledgeFound, *, now_ns: int) -> None:
         """Handle another gateway's announcement, or its acknowledgement of ours."""
         if isinstance(message, AcknowledgeFound):
-            untold = self._untold.get(sender.gateway, {})
+            unacknowledged = self._unacknowledged.get(sender.gateway, {})
             for client in message.clients:
-                untold.pop(client, None)
+                unacknowledged.pop(client, None)
             return
         for found in message.clients:
             if found.version.epoch.boot == sender.boot:
-                self._give_way(sender, found, now_ns)
+                self._yield_to(sender, found, now_ns)
                 # mark: found-client-compared
                 self._compare(sender, found, now_ns)
         clients = tuple(found.version.client for found in message.clients)
@@ -168,18 +168,18 @@ class Newcomers(FailoverComponent):
         `clients`."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
-            case = self._contexts.ours(client)
-            if case is None:
+            context = self._contexts.ours(client)
+            if context is None:
                 del clients[client]
                 continue
-            state = case.record.state
+            state = context.record.state
             peer = peer_keys(state)[:PEER_KEYS_MAX]
             if not peer:
                 # mark: site-without-networks-announced
                 self._bare[client] = None
             told.append(
                 TicketClient(
-                    version=RecordVersion.of(case.record),
+                    version=RecordVersion.of(context.record),
                     ike_sa=state.ike_sa.spis,
                     next_message_id=state.ike_sa.message_id_initiator,
                     peer=peer,
@@ -187,7 +187,7 @@ class Newcomers(FailoverComponent):
             )
         return tuple(told)
 
-    def _give_way(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
+    def _yield_to(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
         """Abort our takeover if it uses a ticket that the sender's previous instance issued for this
         client."""
         record = self._store.of_ike_sa(found.ike_sa)
@@ -202,29 +202,29 @@ class Newcomers(FailoverComponent):
         index, other = self._replicator.index, found.version.client
         same = index.with_ike_sa(found.ike_sa)
         for client in dict.fromkeys((*(() if same is None else (same,)), *index.with_any_key(found.peer))):
-            case = self._contexts.ours(client)
-            if case is None or client == other:
+            context = self._contexts.ours(client)
+            if context is None or client == other:
                 continue
             is_same = client == same
             if not is_same and (
-                not _may_be_one(case, found.peer) or self._connections.may_both_live(case, other)
+                not _may_be_one(context, found.peer) or self._connections.may_both_live(context, other)
             ):
                 continue
-            ike_sa = case.ike_sa
+            ike_sa = context.ike_sa
             if is_same and (found.next_message_id, found.version.epoch) < (
                 ike_sa.message_id_initiator,
-                case.record.epoch,
+                context.record.epoch,
             ):
                 # Message IDs are used once, so the gateway with the higher one served the client later.
-                self._untold.setdefault(sender.gateway, {})[client] = None
+                self._unacknowledged.setdefault(sender.gateway, {})[client] = None
                 self._due_ns = now_ns
                 continue
-            epoch = Epoch.above(case.record.epoch.counter, sender.boot)
+            epoch = Epoch.above(context.record.epoch.counter, sender.boot)
             rival = Rival(sender.gateway, epoch, connection=found.version, is_same=is_same)
-            self._conflicts.meet(case, rival, now_ns=now_ns)
+            self._conflicts.meet(context, rival, now_ns=now_ns)
 
 
-def _may_be_one(case: ClientContext, peer: tuple[bytes, ...]) -> bool:
+def _may_be_one(context: ClientContext, peer: tuple[bytes, ...]) -> bool:
     """See `peer_index.may_be_one`."""
-    keys, others = set(peer_keys(case.record.state)), set(peer)
+    keys, others = set(peer_keys(context.record.state)), set(peer)
     return keys <= others or others <= keys

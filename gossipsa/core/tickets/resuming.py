@@ -201,7 +201,7 @@ class BroughtTickets:
         about = event.datagram.about
         if not self._is_cookie(message.cookie, about, event.source, now_ns):
             return None
-        if not self._has_time(now_ns):
+        if not self._is_within_rate_limit(now_ns):
             self._answer(event, message, Result.BUSY)
             return None
         opened = open_ticket(message.ticket, self._given_keys.find)
@@ -290,7 +290,7 @@ class BroughtTickets:
             if each >= 0
         )
 
-    def _has_time(self, now_ns: int) -> bool:
+    def _is_within_rate_limit(self, now_ns: int) -> bool:
         second = now_ns // _S
         if second != self._second:
             self._second, self._opened = second, 0
