@@ -11,7 +11,7 @@ NO_EPOCH = Epoch(0, BootId(bytes(BOOT_ID_BYTES)))
 
 
 class ServiceAddress:
-    """The known claims to an address, and any takeover in progress. Written by `ServiceAddresses` and
+    """An address's claims and any takeover in progress. Written by `ServiceAddresses` and
     `Election`."""
 
     __slots__ = (
@@ -49,8 +49,7 @@ class ServiceAddress:
         self.heard_ns: dict[GatewayName, int] = {}
         """When each claim was received."""
         self.left_ns: int | None = None
-        """When the last holder reported that it no longer has the address, if no other has claimed it
-        since."""
+        """When the last holder reported that it no longer has the address, if unclaimed since."""
         self.heirs: tuple[GatewayName, ...] = ()
         """The standbys that the last holder had listed."""
         self.epoch = NO_EPOCH

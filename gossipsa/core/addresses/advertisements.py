@@ -43,8 +43,7 @@ class Advertisements(AddressComponent):
         self._recipients[name] = None
 
     def review(self) -> None:
-        """Repeat the advertisement to one gateway, or to all if a standby list changed. Call once a
-        second."""
+        """Repeat the advertisement to one gateway, or to all if standbys changed. Call once a second."""
         live = self._peers.live()
         if live:
             # Without repeats, one lost message could leave an address with two holders forever.

@@ -29,11 +29,9 @@ _MS = 1_000_000
 OPEN_NS = 1_000 * _MS
 """How long a path stays open after a packet from the client."""
 _UNANSWERED_NS = 1_000 * _MS
-"""How long to probe before trusting membership instead. An unreachable standby is noticed within this
-time."""
+"""How long to probe before trusting membership instead. A lost standby is noticed within this time."""
 _PROBE_INTERVAL_NS = 20 * _MS
-"""Minimum interval between probes of one path. Many clients may share an endpoint, and one probe serves
-all."""
+"""Minimum interval between probes of one path. One probe serves all clients that share an endpoint."""
 _PATHS_MAX = 65_536
 _LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 """Minimum interval between `ListenForClients` updates. Most clients answer the probe sooner."""

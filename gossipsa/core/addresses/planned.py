@@ -15,8 +15,7 @@ _ARRIVING_NS = 120_000_000_000
 
 
 class PlannedPasses(AddressComponent):
-    """Selects targets for planned moves. The clients move with the address, so a target needs their
-    copies."""
+    """Selects targets for planned moves. A target needs the copies of the address's clients."""
 
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)

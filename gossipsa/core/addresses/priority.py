@@ -19,8 +19,7 @@ class AddressPriority(AddressComponent):
         return known.claims[holder].takers if holder is not None else known.heirs
 
     def has_one(self, known: ServiceAddress) -> bool:
-        """True if we have a turn: we are a listed standby, or come last as one that the holder did not
-        know."""
+        """True if we have a turn: we are a listed standby, or come last as one unknown to the holder."""
         takers = self.takers_of(known)
         is_named = self._me.gateway in takers
         return self._settings.can_hold(known.address) and (is_named or len(takers) < TAKERS_MAX)

@@ -64,8 +64,7 @@ class AddressBook(FailoverComponent):
 
     @property
     def held(self) -> frozenset[IpAddress]:
-        """Addresses from our pools that other gateways' clients use. The same object until the set
-        changes."""
+        """Addresses from our pools in use at other gateways. The same object until the set changes."""
         if self._addresses is None:
             self._addresses = frozenset[IpAddress]().union(*self._held.values())
         return self._addresses

@@ -63,8 +63,7 @@ LOOKED_AT_AT_ONCE = 1_024
 SETTLED_AT_ONCE = 96
 """Clients adopted or released per batch: about 10 ms of work."""
 FOUND_WITHIN_NS = 20_000_000_000
-"""After its first report, the IKE daemon needs at most this long to report all clients from before our
-start."""
+"""The IKE daemon reports all clients from before our start within this time of its first report."""
 
 
 class Adoption(FailoverComponent):
@@ -170,8 +169,7 @@ class Adoption(FailoverComponent):
             self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
 
     def finish(self, *, has_joined: bool, now_ns: int) -> None:
-        """At the end of a run of the core, send the due requests and check whether all records have
-        arrived."""
+        """At the end of a run of the core, send due requests and check whether all records arrived."""
         if self._recall is None:
             return
         if has_joined:
@@ -201,8 +199,7 @@ class Adoption(FailoverComponent):
         self._has_search_result = True
 
     def found(self, client: ClientId, *, now_ns: int) -> None:
-        """Adopt a client that the IKE daemon has mentioned, without waiting for the driver's search
-        result."""
+        """Adopt a client that the IKE daemon has mentioned, ahead of the driver's search result."""
         if client in self._unsettled:
             self._present.setdefault(client, True)
             self.settle((client,), now_ns=now_ns)
@@ -235,8 +232,7 @@ class Adoption(FailoverComponent):
             self._counters.clear()
 
     def hear_of_calls(self, caller: GatewayInstance) -> None:
-        """Note that a gateway's previous instance died before reporting which of our clients it
-        redirected."""
+        """Note that a gateway's previous instance died before reporting its redirects of our clients."""
         self._redirectors[caller] = self._replicator.take_lost(caller)
 
     def take_called(self, *, now_ns: int) -> Iterator[tuple[GatewayInstance, ClientId]]:
@@ -262,8 +258,7 @@ class Adoption(FailoverComponent):
         return tuple(self._redirectors_of_any) if now_ns < self._finding_until_ns and _was_found(case) else ()
 
     def by_present_ids(self, message: AnswerOffers) -> AnswerOffers:
-        """Translate the client IDs in another gateway's answers, which come from its copies, to current
-        IDs."""
+        """Translate the client IDs in a gateway's answers, which come from its copies, to current IDs."""
         answers = (
             msgspec.structs.replace(each, client=self._current_ids.get(each.client, each.client))
             for each in message.answers
@@ -421,8 +416,7 @@ class Adoption(FailoverComponent):
         return record
 
     def _is_owned(self, record: ClientRecord) -> bool:
-        """True if we already own the client. If so, announce that to the gateways that returned its
-        record."""
+        """True if we already own the client. If so, notify the gateways that returned its record."""
         if record.client not in self._replicator:
             return False
         if self._recall is not None:

@@ -85,8 +85,7 @@ class Eligibility(FailoverComponent):
         return client not in self._unchecked
 
     def ike_daemon_is(self, *, there: bool) -> None:
-        """Note whether the IKE daemon runs. Without it, no copy can be checked and earlier results are
-        void."""
+        """Note whether the IKE daemon runs. Without it, all copies count as unchecked."""
         self._has_ike_daemon = there
         if there:
             self.means_changed()

@@ -45,8 +45,7 @@ _RESERVING_LEVEL = 2
 _TARGET_TIMEOUT_NS = 60_000 * _MS
 """How long to wait for the target: longer than any redirect takes with the default settings."""
 _UNOFFERED_NS = 5_000 * _MS
-"""How long the target has to acknowledge the record. The client ignores our IKE daemon's requests
-meanwhile."""
+"""How long the target has to acknowledge the record. The client ignores our IKE daemon meanwhile."""
 _LEAVING_NS = 2_000 * _MS
 """How long our SAs stay after the client's answer: longer than the target needs to start serving."""
 
@@ -86,8 +85,7 @@ class Handovers(FailoverComponent):
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
-        """Queue a switchover unless one is in progress. Returns False if the client is not served here
-        yet."""
+        """Queue a switchover unless one is in progress. False if the client is not served here yet."""
         context = self._contexts.open(client)
         if context.state is State.OURS:
             self._chosen[client] = context
@@ -95,8 +93,7 @@ class Handovers(FailoverComponent):
         return context.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:
-        """Cancel the queued switchovers. Those in progress continue, since the client decides their
-        outcome."""
+        """Cancel the queued switchovers. Those in progress continue, as only the client can end them."""
         for context in tuple(self._chosen.values()):
             self._contexts.fire(context, Event.CANCELLED, now_ns=now_ns)
 

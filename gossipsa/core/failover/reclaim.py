@@ -256,8 +256,7 @@ class Reclaim(FailoverComponent):
         self._contexts.wait(context, until_ns=until_ns)
 
     def activated(self, client: ClientId, *, now_ns: int) -> None:
-        """Send the waiting requests, now that our IKE daemon has skipped their message IDs or has failed
-        to."""
+        """Send the waiting requests, now that our IKE daemon has skipped their IDs or failed to."""
         context = self._contexts.ours(client)
         if context is not None and context.in_move is not None:
             context.handover.reservation_applied()

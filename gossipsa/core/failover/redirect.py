@@ -161,8 +161,7 @@ class Redirect:
         self._tests = 0
         self._cookie = entropy(COOKIE_BYTES)
         self._requests: dict[int, dict[tuple[Notify, ...], bytes]] = {}
-        """Encoded requests by message ID and NAT detection payloads, which change with the client's
-        address."""
+        """Encoded requests by message ID and NAT detection payloads, which depend on the client's address."""
         self._plain_answer: int | None = None
         """Message ID of the last answer without our cookie."""
         self._is_told = False
@@ -210,7 +209,7 @@ class Redirect:
         self._sendings = self._tests = 0
 
     def for_further_address(self) -> tuple[bytes, ...]:
-        """The request to send immediately to a newly learned endpoint of the client: the most likely ID
+        """The request to send at once to a new endpoint of the client: the most likely ID
         only."""
         return (self._request(self._message_ids[0]),) if self._paths is None else ()
 

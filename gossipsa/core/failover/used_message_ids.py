@@ -205,8 +205,7 @@ class UsedMessageIds(FailoverComponent):
         return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
-        """Handle a possible response to an outstanding request. Returns True if it confirms a reclaim
-        late."""
+        """Handle a possible response to an outstanding request. True if it confirms a reclaim late."""
         behind = case.behind
         if behind is None or not header.is_response:
             return False

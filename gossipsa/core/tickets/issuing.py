@@ -307,8 +307,7 @@ def _may_be_rekeyed(context: ClientContext) -> bool:
 
 
 def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:
-    """The agent channel's key, derived from the CHILD_SA with this inbound SPI; None if its keys are
-    unknown."""
+    """The agent channel's key, from the CHILD_SA with this inbound SPI; None if its keys are unknown."""
     state = owned.record.state
     child = next((child for child in state.children if child.inbound_spi == inbound_spi), None)
     ike_sa = next((each for each in state.ike_sas if child is not None and each.spis == child.ike_spis), None)

@@ -164,8 +164,7 @@ class Newcomers(FailoverComponent):
         self._outbox.send(sender.gateway, AcknowledgeFound(clients=clients))
 
     def _describe(self, clients: dict[ClientId, None]) -> tuple[TicketClient, ...]:
-        """Describe as many clients as fit in a message, and remove those that we no longer own from
-        `clients`."""
+        """Describe as many clients as fit in a message, and drop those no longer ours from `clients`."""
         told = []
         for client in tuple(islice(clients, CLIENTS_A_MESSAGE_MAX)):
             context = self._contexts.ours(client)
@@ -188,8 +187,7 @@ class Newcomers(FailoverComponent):
         return tuple(told)
 
     def _yield_to(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
-        """Abort our takeover if it uses a ticket that the sender's previous instance issued for this
-        client."""
+        """Abort our takeover if it uses a ticket from the sender's previous instance for this client."""
         record = self._store.of_ike_sa(found.ike_sa)
         if record is None or record.owner != sender.gateway or record.client == found.version.client:
             return

@@ -184,8 +184,7 @@ class BroughtTickets:
     # Messages from client agents
 
     def stand_by(self, message: StandBy, event: HeardOfTicket, *, now_ns: int) -> None:
-        """Handle a keepalive. Ask for the ticket at once if the owner is gone, or does not know the
-        client."""
+        """Handle a keepalive. Ask for the ticket at once if the owner is gone or has lost the client."""
         about = event.datagram.about
         standing = self._standing_by.hear(
             message, about, source=event.source, destination=event.destination, now_ns=now_ns
