@@ -1,6 +1,87 @@
-"""Who serves a client.
+"""Failover: decides which gateway serves each client, and moves clients between gateways.
 
-What happens when a gateway dies is in three files: dead_gateways.py says with which of its clients to begin,
-states.py which steps each of them goes through, takeovers.py what is done in each step. All that is known of
-one client is in case.py.
+docs/internals/failover.md explains the design and defines the rule labels (R0 to R9, J1 to J9) that comments
+cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
+messages and events into the `Outbox`. `core/parts.py` constructs them.
+
+Start with `states.py`. Each client has a state machine, whose data is in `client_context.py`. A component
+calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and `states.ACTIONS`
+names the method that runs next.
+
+A takeover at the standby, with the event that each step logs:
+
+    the owner is declared dead      Coordinator.gateway_failed
+    its charon is silent too        DeadGateways._judge           takeover-begun, or takeover-vetoed
+    wait for nearer replicas        PendingTakeovers.take
+    ask the other replicas          Claims._claim
+    install, outbound blocked       Takeovers._install            record-unusable, if that is impossible
+    send the redirect               Takeovers._redirect           redirect-sent
+    the client answers, or not      Coordinator.ike_received      client-silent, client-held
+    become the owner                Installs.commit               client-moved
+    add the route, unblock          Takeovers._serve              client-activated
+    rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed
+
+The modules, by topic:
+
+    State machine
+        states                 states, events, transitions and actions
+        client_context         all state of one client
+        client_contexts        runs the state machine and the per-client timers
+        part                   the components' base class and shared objects
+    Takeover
+        coordinator            turns inputs into state machine events
+        dead_gateways          probes a dead gateway's IKE daemon before its clients are touched
+        priority               which replica goes first, and which client
+        claims                 agreement among the replicas
+        takeovers              the actions of the takeover states
+        installing             installs and removes a client's SAs
+        numbers                ESP sequence numbers, and the rekey after a takeover
+        notices                batches per-client mesh messages
+    Reaching the client
+        redirect               the MOBIKE address update and its response
+        advertised_addresses   which gateway addresses a client is given
+        pinholes               NAT pinholes that the client agent keeps open
+        used_message_ids       keeps the IKE daemon clear of message IDs that gossipsa has used
+        message_id_sync        realigns the message IDs of client and IKE daemon
+    Records and ownership
+        own_clients            the owner's side: records follow the IKE daemon and the kernel
+        kept_records           the replica's side: stores copies, handles ownership announcements
+        announcer              announces a new owner
+        conflict               two gateways own one client
+        connections            one peer has several connections, or has reconnected
+        late_rekeys            a former owner answered an IKE_SA rekey after the takeover
+    Switchover and reclaim
+        planned_moves          selects clients for a drain, a failback or a manual move
+        handovers              the owner's side of a switchover
+        reclaim                brings back a client that another gateway may have redirected
+        stray_clients          notices clients that send to a replica while their owner is alive
+    Restarts
+        adoption               adopts or releases the previous instance's clients
+        recovery_source        returns records to a restarted owner
+        redirected_owners      remembers across restarts whose clients were redirected
+    Routes and virtual IPs
+        route_generations      makes a reconnected client's route win over a stale one
+        unused_routes          withdraws routes that the previous instance left
+        address_book           reports virtual IPs in use to their home gateway
+        kept_addresses         reserves those virtual IPs in the IKE daemon
+    Whether a client is protected
+        eligibility            at a replica: could the client be taken over here?
+        unchecked_copies       at a replica: copies that have not been checked yet
+        protection             at the owner: obstacles that no replica can see
+        eligibility_reports    at the owner: logs changes in protection
+
+Some identifiers use other words than the manual (docs/concepts.md has the glossary):
+
+    case                a `ClientContext`
+    boot                an instance: one run of the daemon
+    holder, taker       a replica or a `GatewayInstance`; the standby that takes a client over
+    call, tell, obey    to redirect a client; a client that obeyed has confirmed the redirect
+    hear, heard         to receive a message; a client is heard when authentic ESP or IKE arrives
+    kept                a copy of another gateway's record
+    handover, move      a switchover
+    brought             restored from a client's ticket
+    found               adopted from the IKE daemon after a restart
+    quiet               redirected first, and installed only after the response
+    twin                a record with the same IKE_SA under another client ID
+    door, way test      NAT pinhole; path probe
 """

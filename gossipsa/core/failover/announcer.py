@@ -1,7 +1,7 @@
-"""Tells gateways that believe otherwise who owns a client, until they acknowledge.
+"""Announces this gateway's ownership of clients, and retransmits until the recipient acknowledges it.
 
-A gateway that was declared dead and lives learns here that its clients have moved; two gateways that took one
-client over in two halves of a mesh find each other out.
+This is how a gateway that was wrongly declared dead learns that its clients have moved, and how two gateways
+discover that both took over one client during a partition.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayName
 
 _RESEND_NS = 500_000_000
-_COPIES_NS = 50_000_000
-"""Until we look again whether there are copies."""
-_LOOKED_AT_AT_ONCE = 1_024
-_PATIENCE_NS = 3_000_000_000
-"""Longer than it takes to find a replica dead, and choose another one."""
+_RECHECK_NS = 50_000_000
+"""Interval between checks whether waiting clients have been replicated."""
+_CHECKED_AT_ONCE = 1_024
+_WAIT_FOR_COPIES_NS = 3_000_000_000
+"""The longest wait for copies. It is enough to declare a replica dead and choose another one."""
 
 
 class _Announcements:
-    """What one gateway has yet to acknowledge."""
+    """The announcements that one gateway has not acknowledged yet."""
 
     def __init__(self) -> None:
         self.waiting: dict[ClientId, int | None] = {}
-        """Clients, and when to tell of them whether they have copies or not; None if that is yet to be
-        determined."""
+        """Unsent announcements, each with the time at which it is sent even if the client has no copies. None
+        until the first check sets that time."""
         self.due_ns = 0
-        """When those are looked at next."""
+        """When `waiting` is checked next."""
         self.under_way = InFlight(resend_interval_ns=_RESEND_NS)
 
     @property
     def has_next(self) -> bool:
-        """True if something waits, and there is room for it."""
+        """True if an announcement is waiting, and the limit on those in flight allows another."""
         return bool(self.waiting) and len(self.under_way) < UNDER_WAY_MAX
 
     def next_deadline_ns(self) -> int | None:
@@ -44,7 +44,7 @@ class _Announcements:
 
 
 class Announcer(FailoverComponent):
-    """Announcements waiting for an acknowledgement, by gateway."""
+    """Queues and sends ownership announcements, by recipient."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -52,61 +52,62 @@ class Announcer(FailoverComponent):
         self._flushed_ns = 0
 
     def tell(self, name: GatewayName, client: ClientId) -> None:
-        """Queues an announcement of a client that we own."""
-        self._queue(name, client, patient=False)
+        """Queue an immediate announcement of an owned client."""
+        self._queue(name, client, wait_for_copies=False)
 
     def tell_former(self, client: ClientId) -> None:
-        """Queues announcements to every former holder that does not keep a copy now: it drops what it has as
-        soon as it hears, and so it hears when others have copies.
+        """Queue announcements to the client's former owners and replicas, except current replicas (rule J6).
+
+        A recipient drops its copy, so these announcements wait until the client has new copies.
         """
         owned = self._replicator.get(client)
         if owned is not None:
             keeping = {holder.gateway for holder in owned.copies}
             for name in owned.former:
                 if name not in keeping:
-                    self._queue(name, client, patient=True)
+                    self._queue(name, client, wait_for_copies=True)
 
     def gateway_alive(self, name: GatewayName) -> None:
-        """A gateway is back: what it missed is due at once."""
+        """Resend at once what a gateway missed while it was unreachable."""
         missed = self._to.get(name)
         if missed is not None:
             missed.due_ns = 0
             for client in missed.under_way.clients():
-                self._queue(name, client, patient=False)
+                self._queue(name, client, wait_for_copies=False)
 
     def hear_acknowledgement(
         self, sender: GatewayName, message: AcknowledgeOwnership, *, now_ns: int
     ) -> None:
-        told = self._to.get(sender)
+        pending = self._to.get(sender)
         for ownership in message.ownerships:
             owned = self._replicator.get(ownership.client)
             if owned is not None and owned.record.epoch != ownership.epoch:
                 continue
-            if told is not None:
-                told.waiting.pop(ownership.client, None)
-                told.under_way.acknowledged(ownership.client, now_ns=now_ns)
+            if pending is not None:
+                pending.waiting.pop(ownership.client, None)
+                pending.under_way.acknowledged(ownership.client, now_ns=now_ns)
             if owned is not None:
                 owned.former = tuple(name for name in owned.former if name != sender)
 
     def flush(self, *, now_ns: int) -> None:
-        """Sends what is due to gateways that live."""
+        """Send the due announcements and retransmissions to live gateways."""
         self._flushed_ns = now_ns
-        for name, told in tuple(self._to.items()):
-            if not told.waiting and not told.under_way:
+        for name, pending in tuple(self._to.items()):
+            if not pending.waiting and not pending.under_way:
                 del self._to[name]
                 continue
             if not self._peers.is_live(name):
                 continue
-            due = told.under_way.lost(now_ns=now_ns)
-            if told.has_next and now_ns >= told.due_ns:
-                due += self._take_ripe(told, now_ns)
+            due = pending.under_way.lost(now_ns=now_ns)
+            if pending.has_next and now_ns >= pending.due_ns:
+                due += self._take_ready(pending, now_ns)
             ownerships = []
             for client in due:
                 owned = self._replicator.get(client)
                 if owned is None:
-                    told.under_way.forget(client)
+                    pending.under_way.forget(client)
                 else:
-                    told.under_way.sent(client, now_ns=now_ns)
+                    pending.under_way.sent(client, now_ns=now_ns)
                     ownerships.append(Ownership.of(owned.record))
             for part in in_parts(ownerships):
                 self._outbox.send(name, AnnounceOwnership(ownerships=part))
@@ -115,39 +116,40 @@ class Announcer(FailoverComponent):
         if not self._to:
             return None
         return earliest(
-            *[told.next_deadline_ns() for name, told in self._to.items() if self._peers.is_live(name)]
+            *[pending.next_deadline_ns() for name, pending in self._to.items() if self._peers.is_live(name)]
         )
 
-    def _take_ripe(self, told: _Announcements, now_ns: int) -> list[ClientId]:
-        """Those that have copies, or have waited long enough for some: a message of them at most."""
-        ripe, waiting = [], told.waiting
-        told.due_ns = now_ns + _COPIES_NS
-        for client, ends_ns in tuple(islice(waiting.items(), _LOOKED_AT_AT_ONCE)):
+    def _take_ready(self, pending: _Announcements, now_ns: int) -> list[ClientId]:
+        """Dequeue the clients that have copies or have waited long enough, as many as fit into one message.
+        """
+        ready, waiting = [], pending.waiting
+        pending.due_ns = now_ns + _RECHECK_NS
+        for client, ends_ns in tuple(islice(waiting.items(), _CHECKED_AT_ONCE)):
             del waiting[client]
             owned = self._replicator.get(client)
-            patience_ends_ns = now_ns + _PATIENCE_NS if ends_ns is None else ends_ns
+            patience_ends_ns = now_ns + _WAIT_FOR_COPIES_NS if ends_ns is None else ends_ns
             if owned is None:
                 continue
             if now_ns < patience_ends_ns and not owned.is_copied and self._replicator.keeps_copies:
-                # The others have their turn first.
+                # Requeue the client at the end.
                 waiting[client] = patience_ends_ns
                 continue
-            ripe.append(client)
-            if len(ripe) == CLIENTS_A_MESSAGE_MAX:
-                told.due_ns = now_ns
+            ready.append(client)
+            if len(ready) == CLIENTS_A_MESSAGE_MAX:
+                pending.due_ns = now_ns
                 break
-        return ripe
+        return ready
 
-    def _queue(self, name: GatewayName, client: ClientId, *, patient: bool) -> None:
-        told = self._to.get(name)
-        if told is None:
-            told = self._to[name] = _Announcements()
-        if not patient or client in told.under_way:
-            # What is under way may be of an earlier epoch.
-            told.under_way.forget(client)
-            told.waiting[client], told.due_ns = 0, 0
-        elif client not in told.waiting:
-            # Of a thousand clients that come one after the other, none has copies at once.
-            due_ns = self._flushed_ns + _COPIES_NS
-            told.due_ns = min(due_ns, told.due_ns) if told.waiting else due_ns
-            told.waiting[client] = None
+    def _queue(self, name: GatewayName, client: ClientId, *, wait_for_copies: bool) -> None:
+        pending = self._to.get(name)
+        if pending is None:
+            pending = self._to[name] = _Announcements()
+        if not wait_for_copies or client in pending.under_way:
+            # An announcement in flight may name an earlier epoch, so replace it.
+            pending.under_way.forget(client)
+            pending.waiting[client], pending.due_ns = 0, 0
+        elif client not in pending.waiting:
+            # A new record has no copies yet. Delay the check, so that one pass covers many clients.
+            due_ns = self._flushed_ns + _RECHECK_NS
+            pending.due_ns = min(due_ns, pending.due_ns) if pending.waiting else due_ns
+            pending.waiting[client] = None

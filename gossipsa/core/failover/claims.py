@@ -1,12 +1,12 @@
-"""Claims: before a replica takes a client over it asks the other holders of the record (rule R4).
+"""Claims: before a replica takes a client over, it asks the record's other replicas for consent (rule R4).
 
-What is granted is a promise: who grants yields, and claims under a higher epoch if at all. Claims only make
-it rare that two gateways call one client; no number depends on them. So a holder that does not answer is
-not awaited for long.
+A replica that grants a claim yields to the claimant, and uses a higher epoch if it claims the client later.
+Claims only make it rare that two gateways redirect one client. The uniqueness of sequence numbers does not
+depend on them, so a replica that does not answer is skipped after a short wait.
 
-But of very many clients each near replica takes a share, and may be seconds behind with what it is asked.
-Without its answers both would call the same clients, and be slower for it. So it is awaited as long as it is
-heard at work.
+The exception is a dead gateway with many clients, which nearby replicas share (priority.py). Such a replica
+can be seconds behind with its answers. Without them, both replicas would redirect the same clients and slow
+each other down. So a busy replica is awaited for as long as claims or answers keep arriving from it.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecor
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName
 
 _ANSWER_MAX_NS = 500_000_000
-"""Whoever takes longer is not reached by us, or is found dead soon."""
+"""Cap on a replica's recorded answer time. A slower replica is unreachable, or will soon be declared dead."""
 _WORK_MAX_NS = 20_000_000
-"""The same a client, if many are claimed: the holder takes over as many itself."""
-_AT_WORK_NS = 10_000_000_000
-"""A taker of very many clients that neither claims nor answers for so long is at work no more."""
+"""The same cap per claimed client, used if it is higher: the replica has as many takeovers of its own."""
+_BUSY_NS = 10_000_000_000
+"""A replica with many takeovers counts as busy for this long after its last claim or answer."""
 
 
 class Claims(FailoverComponent):
-    """Ours, and those of others."""
+    """Sends this gateway's claims, and answers the claims of other replicas."""
 
     def __init__(
         self, shared: FailoverDependencies, *, numbers: TakerNumbers, dead_gateways: DeadGateways
@@ -48,14 +48,16 @@ class Claims(FailoverComponent):
         self._numbers = numbers
         self._dead_gateways = dead_gateways
         self._answer_ns: dict[GatewayName, int] = {}
-        """How long each holder took to answer last: who has much to do is slow, and not gone."""
-        self._at_work_until_ns: dict[GatewayName, int] = {}
-        """Of takers of very many clients."""
+        """Each replica's last answer time. It lengthens the next wait, so that a slow replica is not skipped.
+        """
+        self._busy_until_ns: dict[GatewayName, int] = {}
+        """Until when each replica with many takeovers counts as busy."""
         self._contexts.attach(self, "claims")
 
-    # Ours
+    # This gateway's claims
 
     def _claim(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `claiming`: choose an epoch and sequence numbers, and send the claim."""
         attempt, record = case.attempt, self._store.get(case.client)
         assert record is not None
         if self._store.is_unfit(case.client):
@@ -64,7 +66,7 @@ class Claims(FailoverComponent):
         address = record.state.ike_sa.local.address
         local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
-        attempt.claim(self._whom_to_ask(attempt, record), with_address=local_address)
+        attempt.claim(self._gateways_to_ask(attempt, record), with_address=local_address)
         if not attempt.asked:
             self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
             return
@@ -77,8 +79,8 @@ class Claims(FailoverComponent):
         attempt.claim_sent(now_ns)
         self._contexts.wait(case, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
-    def _whom_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
-        """The other holders that are live; all gateways that are, once the record may have been overtaken."""
+    def _gateways_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
+        """Return the other live replicas, or all live gateways if any of them may have a newer record."""
         if attempt.may_be_overtaken:
             names = self._peers.live()
         else:
@@ -86,7 +88,8 @@ class Claims(FailoverComponent):
         return {name: None for name in names if name != self._me.gateway}
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerClaims, *, now_ns: int) -> None:
-        self._hear_at_work(sender.gateway, now_ns)
+        """Handle answers to claims. A claim is won when all have granted it; one objection ends it."""
+        self._note_busy(sender.gateway, now_ns)
         for answer in message.answers:
             case = self._contexts.being_taken(answer.client)
             if case is None or case.attempt.epoch != answer.claimed:
@@ -102,7 +105,7 @@ class Claims(FailoverComponent):
                 self._yield_to(case, sender.gateway, answer.known, now_ns)
 
     def holder_lost(self, name: GatewayName, *, now_ns: int) -> None:
-        """It answers no more."""
+        """Stop waiting for answers from a gateway that has failed or left."""
         for case in self._contexts.takeovers():
             self._stop_waiting_for(case, name, now_ns)
 
@@ -110,10 +113,10 @@ class Claims(FailoverComponent):
         if case.state is State.CLAIMING and case.attempt.stop_waiting_for(name):
             self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
 
-    def _go_on_unanswered(self, case: ClientContext, now_ns: int) -> None:
-        """Holders that do not answer are dropped, not awaited (rule R3)."""
-        if any(now_ns < self._at_work_until_ns.get(name, 0) for name in case.attempt.asked):
-            # A little at a time: once it has answered, others that keep silent are not awaited for its sake.
+    def _claim_timed_out(self, case: ClientContext, now_ns: int) -> None:
+        """Timeout of `claiming`: skip the replicas that have not answered, unless one is busy (rule R3)."""
+        if any(now_ns < self._busy_until_ns.get(name, 0) for name in case.attempt.asked):
+            # Wait in short steps, so that the wait for the silent replicas ends once the busy one answers.
             self._contexts.wait(case, until_ns=now_ns + self._settings.claim_wait_ns)
             return
         for name in case.attempt.asked:
@@ -121,12 +124,12 @@ class Claims(FailoverComponent):
         self._outbox.report("claim-unanswered", client=case.client, count=len(case.attempt.asked))
         self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
 
-    def _hear_at_work(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
-        if has_many or now_ns < self._at_work_until_ns.get(name, 0):
-            self._at_work_until_ns[name] = now_ns + _AT_WORK_NS
+    def _note_busy(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
+        if has_many or now_ns < self._busy_until_ns.get(name, 0):
+            self._busy_until_ns[name] = now_ns + _BUSY_NS
 
     def _note_answer_time(self, attempt: Attempt, name: GatewayName, now_ns: int) -> None:
-        """A holder took so long to answer, or has not answered yet."""
+        """Record how long a replica took to answer, or has been silent so far."""
         longest_ns = max(_ANSWER_MAX_NS, self._contexts.claimed * _WORK_MAX_NS)
         self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
@@ -134,11 +137,11 @@ class Claims(FailoverComponent):
         case.attempt.yield_to(rival, epoch)
         self._contexts.fire(case, Event.OUTBID, now_ns=now_ns)
 
-    # Those of others
+    # Other replicas' claims
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
-        """Another taker is told which of these clients it may have."""
-        self._hear_at_work(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
+        """Answer each of another replica's claims with a verdict."""
+        self._note_busy(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         answers = []
         for claim in message.claims:
             verdict, known = self._judge(sender, claim, message.owner, now_ns)
@@ -146,10 +149,10 @@ class Claims(FailoverComponent):
                 ClaimAnswer(client=claim.client, claimed=claim.epoch, verdict=verdict, known=known)
             )
         self._outbox.send(sender.gateway, AnswerClaims(answers=tuple(answers)))
-        self._tell_of_releases(sender, message)
+        self._repeat_releases(sender, message)
 
     def hear_end(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
-        """These clients did not answer it."""
+        """Handle the end of another replica's claims: its takeovers failed, so this gateway may try."""
         for version in message.versions:
             self._numbers.claim_ended(version.client, version.epoch)
             case = self._contexts.being_taken(version.client)
@@ -157,21 +160,27 @@ class Claims(FailoverComponent):
                 self._take_turn_again(case, now_ns)
 
     def rival_lost(self, name: GatewayName, *, now_ns: int) -> None:
-        """Whatever a gateway was taking over, it takes over no more."""
-        self._at_work_until_ns.pop(name, None)
+        """Resume the takeovers that were yielded to a gateway that has failed, left or restarted."""
+        self._busy_until_ns.pop(name, None)
         for case in self._contexts.takeovers():
             if case.attempt.rival == name:
                 case.attempt.rival_lost()
                 self._take_turn_again(case, now_ns)
 
     def _take_turn_again(self, case: ClientContext, now_ns: int) -> None:
-        """What IKE daemon or kernel refuse each replica tries once, and then it is held."""
+        """Resume a yielded takeover, unless its installation has already failed here.
+
+        Otherwise the replicas would endlessly pass around a client that none of them can install.
+        """
         if not case.attempt.failure:
             self._contexts.fire(case, Event.RIVAL_ENDED, now_ns=now_ns)
 
-    def _tell_of_releases(self, sender: GatewayInstance, message: Claim) -> None:
-        """Whoever claims a client that we have released has heard of that. Another replica may not have, and
-        refuse it for our sake."""
+    def _repeat_releases(self, sender: GatewayInstance, message: Claim) -> None:
+        """Repeat to the other replicas that this gateway has released the claimed clients.
+
+        The claimant knows of the release. A replica that missed it would refuse the claim, because the owner
+        is alive.
+        """
         released = tuple(
             RecordVersion(client=claim.client, epoch=claim.epoch, sequence=0)
             for claim in message.claims
@@ -185,10 +194,11 @@ class Claims(FailoverComponent):
     def _judge(
         self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int
     ) -> tuple[ClaimVerdict, Epoch]:
-        """The verdict, and the highest epoch that we know.
+        """Return the verdict on one claim and the highest known epoch. If it is granted, yield to the
+        claimant.
 
         Args:
-            owner: whom the claimer takes for the client's owner, and for dead.
+            owner: the gateway that the claimant believes to be the client's dead owner.
         """
         owned = self._replicator.get(claim.client)
         if owned is not None:
@@ -208,12 +218,12 @@ class Claims(FailoverComponent):
         case = self._contexts.being_taken(claim.client)
         if record.owner != sender.gateway and not (case is not None and case.attempt.released):
             if self._peers.is_alive(record.owner):
-                # It may have told the claimer that it has nothing of the client, and not know that we wait.
+                # A restarted owner may have released the client to the claimant only, unaware of this copy.
                 self._notices.remind_restarted_owner(record)
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
             # mark: takeover-vetoed-by-probe
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
-                # The claimer knows nothing of this owner, and has not asked its IKE daemon.
+                # The claimant does not know this owner, and so has not probed its IKE daemon.
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
         if case is None:
             case = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)

@@ -2,15 +2,16 @@
 
 A `ClientContext` is divided into regions, each a class that answers one question:
 
-    Who owns the client?                  `state` (states.py); `attempt` during a takeover, `owned` while
-                                          the client is ours, `handover` during a move; `whereabouts`,
-                                          the calls and `claims` for other gateways that may have it
-    What do IKE daemon and kernel have?   `installed`
-    Which IKE requests are expected?      `ike_window` and `behind`
+    Who owns the client?               `state` (states.py); `attempt` during a takeover, `owned` while this
+                                       gateway is the owner, `handover` during a move. `whereabouts`,
+                                       `open_call`, `ended_call` and `claims` track competing gateways.
+    What is installed locally?         `installed`
+    Which IKE requests are expected?   `ike_window` and `behind`
 
-Any part may read the fields, but only a region's own methods assign them (tests/core/failover/test_writers.py
-checks this). The state of a takeover, a move or an ownership is reset here when that ends, so no other part
-has to clean up. A copy with no pending work has no case; it stays packed in the store.
+Any component may read the fields, but only a region's own methods assign them
+(tests/core/failover/test_writers.py checks this). The state of a takeover, a move or an ownership is reset
+here when that ends, so no other component has to clean up. A copy with no pending work has no context; it
+stays packed in the store.
 """
 
 from __future__ import annotations
@@ -29,21 +30,21 @@ from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInsta
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, SaCounters
 
-# Whose is it?
+# Who owns the client?
 
 
 class Rival(msgspec.Struct, frozen=True):
-    """Who else owns a client, or claims it, and under which epoch."""
+    """Another gateway that owns or claims a client, and its epoch."""
 
     gateway: GatewayName
     epoch: Epoch
     obeyed: SentRequest | None = None
-    """`ClientRecord.obeyed`, if it is known."""
+    """The rival's `ClientRecord.obeyed`, if known: it shows which redirect the client confirmed last."""
     connection: RecordVersion | None = None
-    """Its record, if that is under another id: the client connected anew, here or there."""
+    """The rival's record, if it has another client ID, as after the client reconnected to either gateway."""
     is_same: bool = False
-    """That record is of our IKE_SA: its gateway found the client with the IKE daemon when no copy was left,
-    and gave it another id. The two cannot live beside each other."""
+    """True if `connection` has the same IKE_SA as the local client. The rival adopted the client from its IKE
+    daemon when no copy was left, and gave it a new ID. Only one of the two gateways can keep it."""
 
     @property
     def holder(self) -> GatewayInstance:
@@ -51,83 +52,85 @@ class Rival(msgspec.Struct, frozen=True):
 
 
 class Attempt(msgspec.Struct, eq=False):
-    """A takeover."""
+    """The state of one takeover, across all its retries."""
 
     owner: GatewayName
-    """Who is dead, or wants the client moved."""
+    """The gateway that died, released the client, or asked for a switchover."""
     base: Epoch
-    """Of the owner, as our copy has it."""
+    """The owner's epoch, according to the local copy."""
     epoch: Epoch
-    """Under which we claim the client, and own it if it answers."""
+    """The epoch under which this gateway claims the client, and owns it once the client answers."""
     promised: Epoch
-    """The highest one that is known to be claimed."""
+    """The highest epoch that another replica is known to have claimed. Initially `base`."""
     is_brought: bool
-    """True if the client brought its record itself."""
+    """True if the record came from the client's ticket."""
     ranges: dict[int, NumberRange] = msgspec.field(default_factory=dict)
-    """Sequence numbers of ours, by outbound SPI."""
+    """The sequence numbers that this gateway will use, by outbound SPI."""
     failure: str = ""
-    """Why it could not be installed when that was last tried, if it could not."""
+    """Why the last installation failed. Empty if it did not."""
 
-    # Who else has to do with it.
+    # The owner and the other replicas.
     consented: bool = False
-    """True for a planned move."""
+    """True in a switchover."""
     released: bool = False
-    """True if the owner lives, and has nothing of the client."""
+    """True if the owner is alive but no longer has the client's SAs."""
     with_address: IpAddress | None = None
-    """Its service address, if it was claimed because that is here, or was about to be."""
+    """The client's service address, if this gateway held it or was about to when it made the claim."""
     asked: dict[GatewayName, None] = msgspec.field(default_factory=dict)
-    """Holders that have yet to answer our claim."""
+    """Replicas that have not answered the claim yet."""
     claimed_ns: int = 0
-    """When they were asked."""
+    """When the claim was sent."""
     rival: GatewayName | None = None
-    """Another replica that is at it."""
+    """The replica to which this gateway has yielded."""
     has_lost_rival: bool = False
-    """True if one that was at it fell silent: it may have the client, and copies of that are anywhere."""
+    """True if such a replica failed, left or restarted. It may have completed its takeover first, and placed
+    newer copies on any gateway."""
     over: bool = False
-    """True if it ends once everything is removed."""
+    """True if the takeover is superseded: it ends once the SAs are removed, and is not retried."""
 
-    # How the client is called.
+    # The redirect.
     record: ClientRecord | None = None
-    """As it was when the client was installed, or called."""
+    """The version of the record from which the SAs were installed or the redirect was built."""
     is_quiet: bool = False
-    """True if nothing is installed before the client answers: another connection of the same peer is
-    served here, and what belongs to that must not be blocked."""
+    """True if installation is deferred until the client answers. This gateway serves another connection of
+    the same peer, whose traffic the installation would block."""
     quiet_ns: int = 0
-    """Since when."""
+    """When `is_quiet` was set."""
     spis: tuple[IkeSpis, ...] = ()
-    """The IKE_SA on which it may answer, if what it says matters."""
+    """The IKE_SAs whose incoming messages are passed to this takeover."""
     inbound_spis: tuple[int, ...] = ()
-    """Of what was installed for it last."""
+    """The inbound SPIs of the CHILD_SAs that this takeover installed last."""
     redirect: Redirect | None = None
     remote: Endpoint | None = None
-    """Where the client was heard since its owner fell silent."""
+    """The source of the client's last authentic request during this takeover."""
     called_ns: int = 0
+    """When the current round of redirects began."""
     sendings: int = 0
     told: bool = False
-    """True once the client was told to come, and may have obeyed."""
+    """True once a redirect was sent. From then on the client may have moved, even if no response arrives."""
     held_until_ns: int | None = None
-    """None for one that was never held."""
+    """When the client is given up. None if it has never been held."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Attempt:
-        """One that has not begun."""
+        """Return a new attempt to take over `record`."""
         return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
 
     @property
     def may_be_overtaken(self) -> bool:
-        """True if it is so old that others may hold the record in versions that were never seen here."""
+        """True if gateways other than the record's replicas may hold a newer version of it."""
         return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
 
     @classmethod
     def with_consent(cls, record: ClientRecord) -> Attempt:
-        """Return the attempt of a planned move."""
+        """Return the attempt for a switchover."""
         attempt = cls.of(record)
         attempt.consented = True
         return attempt
 
     @classmethod
     def after_late_rekey(cls, record: ClientRecord, redirect: Redirect) -> Attempt:
-        """Return the attempt that reinstalls an own client on the IKE_SA that `redirect` has reached."""
+        """Return the attempt that reinstalls an owned client on the IKE_SA that `redirect` has reached."""
         attempt = cls.of(record)
         attempt.released, attempt.with_address, attempt.redirect = True, redirect.local.address, redirect
         return attempt
@@ -201,7 +204,7 @@ class Attempt(msgspec.Struct, eq=False):
         self.sendings += 1
 
     def heard_at(self, source: Endpoint) -> None:
-        """An authentic request came from `source`: send further redirects there."""
+        """Send further redirects to `source`, from which an authentic request came."""
         self.remote = source
         if self.redirect is not None:
             self.redirect.remote = source
@@ -214,41 +217,43 @@ class Attempt(msgspec.Struct, eq=False):
 
 
 class ClientHandover(msgspec.Struct, eq=False):
-    """A planned move, or a call back."""
+    """The owner's state of one switchover or reclaim."""
 
     target: GatewayInstance
-    """To whom it is offered, or who has called it."""
+    """The gateway to which the client is offered. In a reclaim, the gateway that may have redirected it."""
     epoch: Epoch | None = None
-    """As offered."""
+    """The epoch that the offer named."""
     began_ns: int = 0
     reserved: Redirect | None = None
-    """With message IDs that are left to the target: the client has to get over them if it stays."""
+    """A redirect for the message IDs that are reserved for the target. If the client stays here, it must be
+    sent these IDs to catch up with the IKE daemon."""
     is_reserved: bool = False
-    """Our IKE daemon leaves those out."""
+    """True once the local IKE daemon has skipped the reserved message IDs."""
     serves: bool = False
-    """The target says that it serves the client. It may say so before it says that it owns it: of that it
-    tells when there are copies."""
+    """True once the target reports that it serves the client. This can precede its ownership announcement,
+    which waits until the target's replicas have copies."""
     left: tuple[ClientRecord, Rival] | None = None
-    """Once the target owns it: our last record, and the target's ownership."""
+    """This gateway's last record and the new owner, once the target owns the client."""
 
-    # How the client is called back.
+    # The reclaim.
     is_called: bool = True
-    """False if the target never told the client to come, on this IKE_SA."""
+    """False if the target never redirected the client on this IKE_SA, so that this is only a liveness check.
+    """
     next_message_id: int = 0
     rival: Rival | None = None
-    """To whom the client is left unless it answers us."""
+    """The gateway that gets the client if the client does not answer the reclaim."""
     redirect: Redirect | None = None
     sendings: int = 0
     unsent: tuple[bytes, ...] | None = None
-    """Requests that wait until our IKE daemon is above their message IDs; None if it is."""
+    """Requests that are held back until the IKE daemon has skipped their message IDs. None if it has."""
 
     @property
     def other(self) -> GatewayInstance:
-        """Who else may have the client."""
+        """The other gateway that may have the client."""
         return self.target if self.rival is None else self.rival.holder
 
     def left_by(self, gateway: GatewayInstance) -> None:
-        """Another gateway leaves the client to us: two must not leave it to each other."""
+        """Stop treating `gateway` as a rival because it gave the client up. Otherwise both would yield."""
         if self.rival is not None and self.rival.holder == gateway:
             self.rival = None
 
@@ -278,7 +283,7 @@ class ClientHandover(msgspec.Struct, eq=False):
         self.next_message_id = message_id
 
     def meet(self, rival: Rival) -> None:
-        """Of several rivals, the one with the highest epoch gets a client that does not answer."""
+        """Record a rival. Of several, the one with the highest epoch gets a client that does not answer."""
         if self.rival is None or self.rival.epoch < rival.epoch:
             self.rival = rival
 
@@ -295,39 +300,39 @@ class ClientHandover(msgspec.Struct, eq=False):
 
 
 class Contest(msgspec.Struct, frozen=True):
-    """Another gateway owns the client too, and it has yet to decide."""
+    """An ownership conflict that the client's traffic has yet to decide (conflict.py)."""
 
     rival: Rival
     since_ns: int
 
 
 class OwnershipEvidence(msgspec.Struct, gc=False):
-    """Whether a client of ours is here, and who else may have it."""
+    """Evidence of whether an owned client still uses this gateway, and which other gateways may have it."""
 
     heard_ns: int | None = None
-    """When it last proved that it speaks to us: by authentic ESP or IKE."""
+    """When authentic ESP or IKE last arrived from the client."""
     heard_at: tuple[Endpoint, Endpoint] | None = None
-    """From where it spoke last, to us or to another gateway, and where its record had it then."""
+    """The source of the client's last request to any gateway, and its address in the record at that time."""
     contest: Contest | None = None
     to_ask: Rival | None = None
-    """A gateway to which it has connected too, while it says nothing here: it is to be asked."""
+    """The rival for which a liveness check is queued: the client is silent here, and also connected there."""
     heard_beside: ClientId | None = None
-    """Another gateway's connection of the same peer, in spite of which this one was heard here."""
+    """The same peer's connection at another gateway, if this connection stayed active in spite of it."""
     older: frozenset[ClientId] = frozenset()
-    """Connections of its peer that were known when it connected here."""
+    """The peer's other connections that were already known when this client connected here."""
     beside: frozenset[ClientId] = frozenset()
-    """Other connections of its peer that its former gateway had when it fell silent."""
+    """The peer's other connections that the former owner had at the same time as this one."""
     taken: ClientRecord | None = None
-    """The record as it was taken from its former owner, who may have SAs of it still."""
+    """The former owner's record at the time of the takeover. That gateway may still have its SAs."""
     former: GatewayInstance | None = None
-    """That owner, until it tells the last numbers of its kernel."""
+    """The former owner, until it has sent its kernel's last sequence numbers."""
     called_ns: int = 0
-    """When it was last told to stay here."""
+    """When the last reclaim of the client ended."""
     stayed_ns: int | None = None
-    """When it last stayed though it was to be moved."""
+    """When a switchover or a reclaim last ended with the client still here."""
 
     def is_heard_since(self, since_ns: int) -> bool:
-        """True if it spoke to us after that time."""
+        """True if authentic traffic from the client arrived after `since_ns`."""
         return self.heard_ns is not None and self.heard_ns > since_ns
 
     def hear(self, now_ns: int) -> None:
@@ -337,7 +342,7 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
         self.heard_beside = connection
 
     def taken_over(self, record: ClientRecord, now_ns: int) -> None:
-        """The client has answered a redirect. `record` is its former owner's."""
+        """Record that the client has answered a redirect. `record` is the former owner's."""
         self.taken, self.former, self.heard_ns = (
             record,
             GatewayInstance(record.owner, record.epoch.boot),
@@ -354,7 +359,7 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
         self.contest = None
 
     def end_contest_in_silence(self) -> None:
-        """The client sent nothing during the conflict, so what it sent earlier no longer counts."""
+        """End a conflict during which the client sent nothing. Its earlier traffic no longer counts."""
         self.contest = self.heard_ns = None
 
     def queue_check(self, rival: Rival) -> None:
@@ -380,28 +385,31 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
 
 
 class ForeignRedirect(msgspec.Struct, frozen=True):
-    """Another gateway, which took us for dead, has told the client to come."""
+    """A redirect that another gateway sent to the client, because it had declared this gateway dead."""
 
     taker: GatewayInstance
     next_message_id: int
-    """That the client expects of its gateway, as far as the taker knew."""
+    """The message ID that the client expects next, as far as the other gateway knew."""
     ended_ns: int = 0
-    """When the taker left the client to us, or was lost."""
+    """When the other gateway gave the client up, or was lost."""
     was_told: bool = True
-    """False if the other gateway only heard it: one that has changed its network asks all gateways that it
-    knows, and stays with the one that answers."""
+    """False if the other gateway sent no redirect, and only received a request from the client. A roaming
+    client tries all gateway addresses that it knows, and stays with the one that answers."""
 
 
 class OthersClaims(msgspec.Struct, eq=False):
-    """Claims of other replicas, since the record became what it is: see `TakerNumbers`."""
+    """The claims granted to other replicas since the owner last raised a ceiling or the epoch changed.
+
+    `TakerNumbers` uses them to disregard the ceilings of claims that ended without any packet being sent.
+    """
 
     epoch: Epoch
     known: dict[int, int]
-    """Ceilings without any claim."""
+    """The ceilings before any claim, by outbound SPI."""
     open: dict[BootId, tuple[Epoch, dict[int, int]]] = msgspec.field(default_factory=dict)
-    """Of each claimer that may be sending, its last claim."""
+    """The epoch and ceilings of the latest claim of each instance that may be sending."""
     raised: dict[int, int] = msgspec.field(default_factory=dict)
-    """The highest ceilings that were claimed: those in the record, if it has no higher ones."""
+    """The highest ceilings ever claimed, by outbound SPI. The local copy has been raised to these."""
 
     def add(self, epoch: Epoch, ceilings: dict[int, int]) -> None:
         """Record a granted claim and its ceilings, by outbound SPI."""
@@ -415,50 +423,54 @@ class OthersClaims(msgspec.Struct, eq=False):
             del self.open[epoch.boot]
 
 
-# What have IKE daemon and kernel?
+# What is installed locally?
 
 
 class Released(msgspec.Struct):
-    """A client that was left to whoever has a copy."""
+    """What remains of a client that was released to its replicas, until its next owner is known."""
 
     epoch: Epoch
     next_message_id: int
     counters: tuple[SaCounters, ...] | None = None
-    """Its last numbers, once it is taken out."""
+    """The kernel's last counters. None until the SAs are removed."""
 
 
 class Installed(msgspec.Struct, gc=False):
-    """What IKE daemon and kernel have of a client."""
+    """What the local IKE daemon and kernel have of a client."""
 
-    # In a takeover.
+    # During a takeover.
     provisional: ClientState | None = None
-    """What they have for it, or will have."""
+    """The SAs that the takeover has installed, or is installing."""
     is_late: bool = False
-    """True from its answer until they have it, if they had nothing, or something else."""
+    """True while SAs are being installed after the client's response, because none or outdated ones were
+    installed before."""
     lost_by_ike_daemon: bool = False
-    """True if the IKE daemon began anew since it got the client."""
+    """True if the IKE daemon has restarted since the client was installed."""
 
-    # While it is ours.
+    # While this gateway owns the client.
     found_ns: int | None = None
-    """When it was adopted from an earlier boot of ours, if it was."""
+    """When the client was adopted from the previous instance. None if it was not."""
     found_expecting: SentRequest | None = None
-    """What the IKE daemon waited for then, if it had taken the client over: it may never have answered it."""
+    """The request that the IKE daemon expected at adoption, if the client had been taken over. The client may
+    never have received the response to the request before it."""
     found_asking: SentRequest | None = None
-    """The IKE daemon's next request by the record that was adopted, until it has told of another one."""
+    """The IKE daemon's next request according to the adopted record, until the IKE daemon reports another."""
     is_lost: bool = False
-    """True if neither of them serves it any more."""
+    """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
     unusable: frozenset[int] = frozenset()
-    """Outbound SPIs of keys of which we have no number: nothing is sent before they are replaced."""
+    """Outbound SPIs for which this instance has no lane. Outbound traffic is blocked until they are rekeyed.
+    """
     rekey_wait_ns: int = 0
-    """How long the IKE daemon has for that, before it is reminded."""
+    """How long to wait for that rekey before requesting it again."""
     raising: dict[int, tuple[NumberRange, int]] | None = None
-    """By outbound SPI: numbers that the kernel gets when the replicas know of them, and when at last."""
+    """By outbound SPI: the range that the kernel gets once the replicas acknowledge the raised ceiling, and
+    the time at which it gets the range without their acknowledgement."""
 
-    # Afterwards.
+    # After the ownership has ended.
     successor: Rival | None = None
-    """While it is being taken out: its owner, who gets the last numbers."""
+    """The new owner, while the SAs are being removed. It gets their last sequence numbers."""
     released: Released | None = None
-    """The same until it is known who owns it."""
+    """Set instead of `successor` while the new owner is unknown."""
 
     rekeys_asked: dict[int, int] | None = None
     """By outbound SPI: how often `PacedRekeys` has asked the running IKE daemon to replace a key."""
@@ -483,12 +495,12 @@ class Installed(msgspec.Struct, gc=False):
         self.is_late = self.lost_by_ike_daemon = False
 
     def adopt(self, ike_sa: IkeSa, now_ns: int) -> None:
-        """The client was recovered from the previous instance, with this IKE_SA in its record."""
+        """Record that the client was recovered from the previous instance, with this IKE_SA in its record."""
         self.found_ns = now_ns
         self.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
 
     def doubt_last_answer(self, ike_sa: IkeSa) -> None:
-        """The client may never have received the answer to its last request on this IKE_SA."""
+        """Record that the client may have missed the response to its last request on this IKE_SA."""
         self.found_expecting = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_responder)
 
     def ike_daemon_moved_on(self) -> None:
@@ -527,7 +539,7 @@ class Installed(msgspec.Struct, gc=False):
         self.released = Released(record.epoch, record.state.ike_sa.message_id_initiator)
 
     def removed(self, counters: tuple[SaCounters, ...]) -> None:
-        """The SAs are gone. Keep their last counters if the client's next owner is still unknown."""
+        """Record that the SAs are gone. Keep their last counters if the next owner is still unknown."""
         if self.successor is not None:
             self.successor = None
         elif self.released is not None:
@@ -542,28 +554,36 @@ class Installed(msgspec.Struct, gc=False):
 
 
 class IkeWindow(msgspec.Struct, gc=False):
-    """The message IDs that client and IKE daemon expect, since another gateway had the client."""
+    """Tracks the message IDs of a client that may be out of step with the IKE daemon (message_id_sync.py)."""
 
     ike_sa: IkeSpis
     first_asked: int | None = None
-    """Of the first request of an IKE daemon that was started anew, until the client answers it."""
+    """The message ID of the IKE daemon's first request after a restart, until the client answers it."""
     left_out: int | None = None
-    """The first of the message IDs before that one which an earlier boot of ours may have left out."""
+    """The first message ID below `first_asked` that the previous instance may have skipped."""
     is_found: bool = False
-    """True if that IKE daemon went on, and we began anew: nobody knows what the client has yet to take."""
+    """True if gossipsa restarted and adopted the client without a record, so that it is unknown which
+    requests the client has missed."""
     made_up_ns: int | None = None
-    """When such a client was sent what it may have missed, until it answers the IKE daemon."""
+    """When such a client was sent the requests that it may have missed. None once it answers the IKE daemon.
+    """
     answered: int = 0
-    """The client has answered all that the IKE daemon asked below this one."""
+    """The client has answered all of the IKE daemon's requests below this message ID."""
     expected: int | None = None
-    """What the IKE daemon waits for by the record; None once it has taken a request of the client."""
+    """The message ID that the IKE daemon expects according to the record. None once it has accepted a
+    request."""
     ignored: int | None = None
-    """Of the client's last request that it did not wait for, until it takes that."""
+    """The message ID of the client's last request that the IKE daemon ignored, until it accepts that request.
+    """
     told_ns: int = 0
-    """When it will have told what it is asking the client now."""
+    """The time by which the IKE daemon will have reported any request that it is sending now."""
 
     def taken_below(self, message_id: int) -> bool:
-        """The IKE daemon waits for that one now. True if it has just taken what it had ignored."""
+        """Record that the IKE daemon now expects `message_id`.
+
+        Returns:
+            True if it has just accepted the request that it had ignored.
+        """
         if message_id == self.expected:
             return False
         self.expected = None
@@ -574,14 +594,14 @@ class IkeWindow(msgspec.Struct, gc=False):
 
     @property
     def first_unanswered(self) -> int:
-        """Answers to earlier requests say nothing new."""
+        """The lowest message ID whose response would tell something new."""
         return self.answered if self.first_asked is None else min(self.first_asked, self.answered)
 
     def await_answer_to(self, message_id: int | None) -> None:
         self.first_asked = message_id
 
     def doubt_skipped(self, message_ids: range) -> None:
-        """The previous instance may have skipped these message IDs without telling the client."""
+        """Record that the previous instance may have skipped these message IDs without sending them."""
         self.left_out, self.first_asked = message_ids.start, message_ids.stop
 
     def stop_doubting(self) -> None:
@@ -601,16 +621,16 @@ class IkeWindow(msgspec.Struct, gc=False):
 
 
 class OutstandingRequests(msgspec.Struct, eq=False):
-    """Requests of our own that the client was sent, and has yet to take."""
+    """Requests from gossipsa itself that the client has not processed yet (used_message_ids.py)."""
 
     redirect: Redirect
     was_called: bool
-    """False if nobody can have called it away."""
+    """False if no other gateway can have redirected the client."""
     sendings: int = 0
     told_ns: int = 0
-    """By then our IKE daemon has heard which message IDs are used: nothing is sent before."""
+    """The time by which the IKE daemon will have skipped the used message IDs. Nothing is sent earlier."""
     is_untold: bool = False
-    """True if it may never have heard: an earlier boot of ours died while it was telling."""
+    """True if the IKE daemon may not have skipped them, because the previous instance died at that moment."""
 
     def count_sending(self) -> None:
         self.sendings += 1
@@ -626,29 +646,34 @@ class OutstandingRequests(msgspec.Struct, eq=False):
 
 
 class ClientContext(msgspec.Struct, eq=False, gc=False):
-    """One client. There may be very many: nothing in it can be part of a cycle."""
+    """All state of one client.
+
+    There can be very many contexts, so they are exempt from garbage collection (`gc=False`). Nothing in a
+    context may be part of a reference cycle.
+    """
 
     client: ClientId
 
     state: State = State.KEPT
     cause: Event = Event.DISOWNED
-    """What led to the state."""
+    """The event that led to `state`."""
     in_takeover: Attempt | None = None
     in_ownership: OwnedRecord | None = None
     in_move: ClientHandover | None = None
     whereabouts: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
     open_call: ForeignRedirect | None = None
-    """One whose end the taker has yet to tell."""
+    """Another gateway's redirect whose outcome that gateway has not reported yet."""
     ended_call: ForeignRedirect | None = None
-    """One that we have yet to undo."""
+    """Another gateway's abandoned redirect, which a reclaim has yet to undo."""
     claims: OthersClaims | None = None
     twin: ClientRecord | None = None
-    """Its copy, if that was to be installed and has the IKE_SA of a client of ours."""
+    """The client's copy, if it could not be installed because an owned client has the same IKE_SA (rule J5).
+    """
 
     installed: Installed = msgspec.field(default_factory=Installed)
 
     ike_window: IkeWindow | None = None
-    """None for a client that nobody else had, or that was always in step."""
+    """None unless the message IDs of the client and the IKE daemon may be out of step."""
     behind: OutstandingRequests | None = None
 
     @property
@@ -663,13 +688,13 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     @property
     def owned(self) -> OwnedRecord:
-        """Its record under our latest epoch, and what each replica has of that."""
+        """The record under this gateway's latest epoch, and its replication state."""
         assert self.in_ownership is not None
         return self.in_ownership
 
     @property
     def record(self) -> ClientRecord:
-        """Of a client that is ours, as all that follows."""
+        """The record of an owned client. `ike_sa`, `remote` and `window` also require ownership."""
         return self.owned.record
 
     @property
@@ -678,35 +703,39 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     @property
     def remote(self) -> Endpoint:
-        """Where the client hears us. One that has roamed is there before the IKE daemon knows: it may be
-        waiting for an answer, or ignored."""
+        """The address at which the client can be reached.
+
+        After the client has roamed, this can be newer than the IKE daemon's view: the IKE daemon may be
+        waiting for a response, or ignoring the client's requests.
+        """
         known, heard_at = self.ike_sa.remote, self.whereabouts.heard_at
         return heard_at[0] if heard_at is not None and heard_at[1] == known else known
 
     def note_heard_at(self, source: Endpoint) -> None:
-        """It counts until the IKE daemon tells of another address."""
+        """Use `source` as the client's address until the IKE daemon reports another one."""
         self.whereabouts.note_source(source, recorded=self.ike_sa.remote)
 
     @property
     def window(self) -> IkeWindow | None:
-        """`ike_window`, if that is not the one of an earlier IKE_SA."""
+        """`ike_window`, or None if that belongs to an earlier IKE_SA."""
         window = self.ike_window
         return window if window is not None and window.ike_sa == self.ike_sa.spis else None
 
     @property
     def is_asked(self) -> bool:
-        """True if the IKE daemon is known to wait for an answer of the client."""
+        """True if the IKE daemon is known to be waiting for a response from the client."""
         window = self.window
         return window is not None and self.ike_sa.message_id_initiator > window.answered
 
     @property
     def has_question(self) -> bool:
-        """True if the client waits for an answer that it will get on this IKE_SA alone."""
+        """True if the client is waiting for a response that it can get only on this IKE_SA."""
         return self.ike_window is not None and self.ike_window.ignored is not None
 
     @property
     def is_ours(self) -> bool:
-        """From its answer on, and until a target has it."""
+        """True while this gateway owns the client. That includes the state `activating`, but not `leaving`.
+        """
         return self.in_ownership is not None
 
     @property
@@ -715,16 +744,16 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     @property
     def is_leaving(self) -> bool:
-        """True while a client that is ours no more is being taken out: what is said of it is late."""
+        """True while a former client's SAs await removal. Reports about the client are stale then."""
         return self.state is State.LEAVING or self.installed.successor is not None
 
     @property
     def is_remembered(self) -> bool:
-        """True if something is known of it that matters should it be ours, or be taken over, one day."""
+        """True if the context holds facts that a later takeover or ownership would need."""
         return bool(self.open_call or self.ended_call or self.claims or self.installed.released)
 
     def end_what_is_over(self) -> None:
-        """Of a takeover or a move."""
+        """Discard the state of a takeover or a move that has ended."""
         if self.in_takeover is not None and self.state not in IN_TAKEOVER:
             self.in_takeover = None
             self.installed.end_takeover()
@@ -732,7 +761,8 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
             self.in_move = None
 
     def end_ownership(self) -> None:
-        """It has lasted over all epochs of ours."""
+        """Discard the ownership state. It is kept across consecutive epochs of this gateway, until this call.
+        """
         self.in_ownership = self.ike_window = self.behind = None
         self.whereabouts = OwnershipEvidence()
         self.installed.end_ownership()

@@ -1,8 +1,8 @@
 """Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
-A part that learns something about a client fires an event. `ClientContexts` makes the transition and calls
-the actions that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every case that
-changed.
+A component that learns something about a client fires an event. `ClientContexts` makes the transition and
+calls the actions that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every
+context that changed.
 """
 
 from __future__ import annotations
@@ -22,44 +22,47 @@ from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 REMEMBERED_MAX = 65_536
-"""Cases of which nothing is open. What others tell us must not fill the memory: the oldest is forgotten."""
+"""Limit on contexts without pending work, so that other gateways cannot fill the memory. The oldest goes."""
 _DUE_AT_ONCE = 64
-"""Then whatever else a gateway has to do has its turn."""
+"""Deadlines handled in one tick, so that other work is not delayed."""
 _COUNTED = IN_TAKEOVER | IN_MOVE
 
 Action = Callable[[ClientContext, int], None]
-"""Takes a case, and the time in nanoseconds."""
+"""Takes a client's context and the time in nanoseconds."""
 
 
 class Due(IntEnum):
-    """What is done with a client when the time has come."""
+    """The kinds of per-client deadline."""
 
     STATE = auto()
     """The timeout of the client's state: see `states.ACTIONS`."""
     CONTEST = auto()
-    """conflict.py: it has said nothing since another gateway owns it too, and is yielded."""
+    """conflict.py: yield a contested client that has stayed silent."""
     CALL_BACK = auto()
-    """core/failover/reclaim.py: it has said nothing since another gateway left it to us."""
+    """reclaim.py: reclaim a client that has been silent since another gateway gave it up."""
     UNTAKEN = auto()
-    """core/failover/used_message_ids.py: it is sent again what it has yet to take of our requests."""
+    """used_message_ids.py: retransmit gossipsa's requests that the client has not processed."""
     UNANSWERED = auto()
-    """core/failover/message_id_sync.py: it has not answered our IKE daemon, and is sent what it may have
-    missed."""
+    """message_id_sync.py: send a client that does not answer the IKE daemon the requests it may have missed.
+    """
     IGNORED = auto()
-    """core/failover/message_id_sync.py: our IKE daemon is told of a request of it that it does not take."""
+    """message_id_sync.py: make the IKE daemon accept a request of the client that it ignores."""
     CEILING = auto()
-    """numbers.py: a replica that does not acknowledge a raised ceiling is awaited no longer."""
+    """numbers.py: stop waiting for replicas to acknowledge a raised ceiling."""
     NEW_IKE_SA = auto()
-    """numbers.py: the IKE_SA with which it came by its ticket is replaced."""
+    """numbers.py: rekey an IKE_SA that was restored from a ticket."""
     NEW_KEYS = auto()
-    """core/tickets/awaited_keys.py: our IKE daemon is asked again for keys with which it can be served."""
+    """core/tickets/awaited_keys.py: ask the IKE daemon again for the rekey that unblocks the client."""
     LATE_REKEY = auto()
-    """late_rekeys.py: the probe on the IKE_SA that its former owner negotiated is retransmitted."""
+    """late_rekeys.py: retransmit the probe on the IKE_SA that the former owner negotiated."""
 
 
 class Deadlines:
-    """A client has at most one of each name. That of its state ends with the state; any other may outlive
-    its reason, and its action looks first."""
+    """Per-client timers, at most one of each kind.
+
+    `Due.STATE` is cancelled when the state changes. Any other deadline may outlive its reason, so its action
+    must check that it still applies.
+    """
 
     def __init__(self) -> None:
         self._timers: Timers[tuple[Due, ClientContext]] = Timers()
@@ -69,7 +72,7 @@ class Deadlines:
         self._actions[due] = action
 
     def set(self, due: Due, case: ClientContext, deadline_ns: int) -> None:
-        """Sets or replaces one."""
+        """Set a deadline, replacing the client's earlier one of the same kind."""
         self._timers.set((due, case), deadline_ns)
 
     def cancel(self, due: Due, case: ClientContext) -> None:
@@ -82,7 +85,7 @@ class Deadlines:
         return self._timers.next_deadline_ns()
 
     def tick(self, *, now_ns: int) -> None:
-        """Does what is due, the earliest first. One by one: what is done may cancel the next."""
+        """Run the due actions, earliest first. They are popped singly because one may cancel the next."""
         for _ in range(_DUE_AT_ONCE):
             found = self._timers.pop_due(now_ns, at_most=1)
             if not found:
@@ -92,7 +95,7 @@ class Deadlines:
 
 
 class ClientContexts:
-    """Of every client that is ours, and of every other one of which something is open or known."""
+    """The contexts of all owned clients, and of other clients with pending work or remembered facts."""
 
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
@@ -107,7 +110,7 @@ class ClientContexts:
         self._by_ike_sa: ClientIndex[IkeSpis] = ClientIndex()
         self._by_inbound_spi: ClientIndex[int] = ClientIndex()
         self.counts = dict.fromkeys(State, 0)
-        """How many are in each state of a takeover or a move."""
+        """The number of clients in each takeover or move state. Other states are not counted."""
         self._entered: dict[tuple[State | None, State], Action] = {}
         self._waited: dict[State, Action] = {}
         self._left: dict[State, Callable[[ClientContext], object]] = {}
@@ -147,13 +150,13 @@ class ClientContexts:
         """Set `Actions.leave`."""
         self._left[state] = action
 
-    # Finding them
+    # Lookup
 
     def get(self, client: ClientId) -> ClientContext | None:
         return self._contexts.get(client)
 
     def open(self, client: ClientId) -> ClientContext:
-        """The case of a client of which something is to be noted; a new one if it has none."""
+        """Return the client's context, creating it if necessary, and mark it as changed."""
         case = self._contexts.get(client)
         if case is None:
             case = self._contexts[client] = ClientContext(client)
@@ -171,7 +174,7 @@ class ClientContexts:
         return self._takeovers.get(client)
 
     def takeovers(self) -> Iterator[ClientContext]:
-        """In the order in which they began. They may end meanwhile."""
+        """Iterate over the takeovers, oldest first. Takeovers that end during the iteration are skipped."""
         return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
 
     @property
@@ -179,17 +182,17 @@ class ClientContexts:
         return bool(self._takeovers)
 
     def moves(self) -> Iterator[ClientContext]:
-        """The same of moves."""
+        """Iterate over the switchovers and reclaims, oldest first. Moves that end meanwhile are skipped."""
         return (case for case in tuple(self._moves.values()) if case.client in self._moves)
 
     @property
     def moving(self) -> int:
-        """How many of those there are."""
+        """The number of switchovers and reclaims in progress."""
         return len(self._moves)
 
     @property
     def claimed(self) -> int:
-        """For how many other holders are asked, or have granted them, and nothing else has been done yet."""
+        """The number of clients that are being claimed, or are claimed and wait for a slot."""
         return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
 
     def is_leaving(self, client: ClientId) -> bool:
@@ -197,7 +200,7 @@ class ClientContexts:
         return case is not None and case.is_leaving
 
     def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
-        """Lets what a client says on these IKE_SAs, and no others, find its way to its takeover."""
+        """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""
         self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
         case.attempt.listen_on(spis)
 
@@ -205,12 +208,13 @@ class ClientContexts:
         return [self._contexts[client] for client in self._by_ike_sa.of(spis)]
 
     def note_inbound_spis(self, case: ClientContext, *spis: int) -> None:
-        """SAs with these, and no others, are installed for its takeover."""
+        """Set the inbound SPIs that this takeover has installed, replacing the earlier ones."""
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
         case.attempt.note_inbound_spis(spis)
 
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
-        """Clients of which the kernel has such an SA: ours, and those that are being called."""
+        """Yield the clients, owned or being taken over, that have an SA with this inbound SPI in the kernel.
+        """
         for client in self._replicator.index.all_with_inbound_spi(spi):
             yield client, self._contexts[client].record.state
         for client in self._by_inbound_spi.of(spi):
@@ -218,16 +222,16 @@ class ClientContexts:
             if case.state in INSTALLED and case.installed.provisional is not None:
                 yield client, case.installed.provisional
 
-    # Beginnings and ends
+    # Starting and ending ownerships, takeovers and moves
 
     def create(
         self, client: ClientId, state: ClientState, *, home: GatewayName | None = None
     ) -> ClientContext:
-        """A client has connected to our own IKE daemon."""
+        """Create the record and the context of a client that connected to the local IKE daemon."""
         return self._note_owned(self._replicator.create(client, state, home=home))
 
     def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> ClientContext:
-        """See `Replicator.own`. A new epoch of ours takes along all that is known of the client."""
+        """Own a record under a new epoch (see `Replicator.own`). An existing context is kept."""
         return self._note_owned(self._replicator.own(record, former=former))
 
     def disown(
@@ -238,7 +242,7 @@ class ClientContexts:
         is_released: bool = False,
         now_ns: int = 0,
     ) -> ClientRecord:
-        """See `Replicator.disown`. Returns our last record."""
+        """End the ownership (see `Replicator.disown`), and return this gateway's last record."""
         record = case.record
         self._replicator.disown(case.client, successor=successor, is_released=is_released, now_ns=now_ns)
         case.end_ownership()
@@ -248,12 +252,13 @@ class ClientContexts:
         return record
 
     def take_released(self) -> list[ClientRecord]:
-        """Returns the last records of the clients that were released since the previous call."""
+        """Return the last records of the clients that were released since the previous call."""
         released, self._released = self._released, []
         return released
 
     def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> ClientContext:
-        """The client waits, and for nothing yet."""
+        """Interrupt any move, and put the client into `waiting`. The caller sets a timeout or fires an event.
+        """
         case = self.open(client)
         self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
         case.begin_takeover(attempt)
@@ -261,15 +266,18 @@ class ClientContexts:
         return case
 
     def begin_move(self, case: ClientContext, handover: ClientHandover, event: Event, *, now_ns: int) -> None:
-        """Of a client with which nothing is being done."""
+        """Start a switchover or a reclaim of a client in the state `ours`."""
         assert case.state is State.OURS
         case.begin_move(handover)
         self.fire(case, event, now_ns=now_ns)
 
-    # The table at work
+    # Transitions
 
     def fire(self, case: ClientContext, event: Event, *, now_ns: int) -> None:
-        """Something happened to a client. What the table does not know in its state changes nothing."""
+        """Apply an event and run the new state's entry action, which may fire further events.
+
+        An event that `TRANSITIONS` does not list for the current state is ignored.
+        """
         before = case.state
         if self._step(case, event):
             action = self._entered.get((before, case.state)) or self._entered.get((None, case.state))
@@ -279,10 +287,11 @@ class ClientContexts:
                 self._follow_ownership(case)
 
     def wait(self, case: ClientContext, *, until_ns: int) -> None:
-        """In its state, unless something happens before."""
+        """Run the current state's timeout action at `until_ns`, unless the state changes first."""
         self.deadlines.set(Due.STATE, case, until_ns)
 
     def _step(self, case: ClientContext, event: Event) -> bool:
+        """Make a transition without running the entry action. Return False if the event is ignored."""
         before = case.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -316,26 +325,27 @@ class ClientContexts:
         return case
 
     def _follow_ownership(self, case: ClientContext) -> None:
-        """A takeover goes on to its end whoever owns the client; every other state says who does."""
+        """Make the state agree with the ownership. Takeover states ignore both events, and run to their end.
+        """
         self._changed[case.client] = case
         self._step(case, Event.OWNED if case.is_ours else Event.DISOWNED)
         case.end_what_is_over()
 
-    # What has changed
+    # Change tracking
 
     def note_changed(self, case: ClientContext) -> None:
-        """Something else than its state or its owner."""
+        """Have the joint rules examine a client although its state and owner have not changed."""
         self._changed[case.client] = case
 
     def note_copied(self, client: ClientId) -> None:
-        """A replica has the latest version of an owned client's record."""
+        """Record that a replica has acknowledged the latest version of an owned client's record."""
         case = self._contexts[client]
-        # Of very many, few wait for that.
+        # Only rules J1 and J2 wait for this. Skipping all other clients saves time.
         if case.installed.is_lost or case.installed.raising:
             self._changed[client] = case
 
     def changed(self) -> tuple[ClientContext, ...]:
-        """Since the last call of `take_changed`."""
+        """Return the contexts that changed since the last call of `take_changed`."""
         return tuple(self._changed.values())
 
     def take_changed(self) -> tuple[ClientContext, ...]:
@@ -344,7 +354,7 @@ class ClientContexts:
         return changed
 
     def close_if_over(self, case: ClientContext) -> None:
-        """A case ends when nothing is open about it, and nothing is known."""
+        """Delete a context that has no pending work and nothing to remember (rule J9)."""
         client = case.client
         if case.state is not State.KEPT or case.is_leaving or client in self._changed:
             self._remembered.pop(client, None)

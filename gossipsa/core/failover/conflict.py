@@ -1,18 +1,19 @@
-"""Two gateways that both serve a client, each believing that it is the owner: the client decides again.
+"""Resolves conflicts in which two gateways both believe that they own a client.
 
-It happens when two halves of a mesh take one client over. It obeys both in turn, and the order of their
-epochs is not the order in which it moved: that of the message IDs of their redirects is (sent_request.py).
-Whoever it obeyed last asserts itself above the higher epoch, and the other one yields.
+This happens when both sides of a partition take the client over. The client follows each redirect in turn, so
+the higher epoch does not show where it is now. The message IDs of the confirmed redirects do
+(core/model/sent_request.py). The gateway that the client answered last raises its epoch above the rival's,
+and the rival yields.
 
-Where message IDs cannot tell, a higher epoch alone takes no client away from a gateway that hears it: that
-gateway waits for one more sign of the client, and asserts itself when it comes. If none comes it yields, and
-the other one calls the client, unless it hears it. Nothing is at stake meanwhile but time: each of the two
-keeps to lanes of its own.
+If the message IDs do not decide, traffic does. A gateway that has recently received packets from the client
+does not yield to a higher epoch at once, but starts a contest. If more packets arrive, it raises its epoch.
+Otherwise it yields, and the rival reclaims the client unless it receives traffic itself. A conflict costs
+only time, because each gateway sends in its own lanes.
 
-If a client connected anew, elsewhere, the two have it under different ids, on IKE_SAs that say nothing of
-each other, and either may take its own for the newer one. So a silent client is asked first, by both: it
-answers on the IKE_SA that it has. If it answers nobody, one of them yields before the other one would. If
-both go on hearing it the peer has two connections, as a site may, and nothing is contested.
+If the client has reconnected to another gateway, the two have different client IDs and unrelated IKE_SAs, and
+each may believe that its connection is the newer one. So a silent client first gets a liveness check from
+both, and answers on the IKE_SA that it still has. If it answers neither, one gateway yields before the other
+would. If both keep receiving traffic, the peer has two connections, as a site may, and both stay.
 """
 
 from __future__ import annotations
@@ -36,15 +37,15 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 
 _MS = 1_000_000
 RECENT_NS = 2_500 * _MS
-"""A client that was heard within this time may still be here: counters are read about once a second."""
+"""Traffic within this time shows that a client may still be here. Counters are read about once a second."""
 FRESH_NS = 1_200 * _MS
-"""What is read sooner after a conflict came up may have arrived before."""
+"""Counters that are read this soon after a conflict began may show packets from before it."""
 PATIENCE_NS = 3_000 * _MS
-"""A client that says nothing for so long after a conflict came up is the rival's."""
+"""A client that is silent for this long after a conflict began is left to the rival."""
 
 
 class ResolvedOwner(Enum):
-    """Who has a client that another gateway owns too, under a higher epoch than ours."""
+    """The outcome of `resolve_owner`. In the values, "it" is the client and "they" are the rival."""
 
     TARGETS = "we have offered it to them"
     OURS = "it obeyed us last"
@@ -56,26 +57,30 @@ class ResolvedOwner(Enum):
 
 
 def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> ResolvedOwner:
-    """The merge rule of ownership. Our own consent counts most, then the client's word, then who hears it,
-    then the epoch."""
-    # A connection of the client's own making is not what we offered.
+    """Decide who keeps an owned client that a rival owns under a higher epoch.
+
+    The tests are, in order: this gateway's consent to a switchover, the redirect that the client confirmed
+    last, recent traffic, and the epoch.
+    """
+    # The consent does not cover a new connection that the client has made to the target.
     if case.state in AT_TARGET and case.handover.target == rival.holder and rival.connection is None:
         return ResolvedOwner.TARGETS
-    has_obeyed_them = obeyed_later(rival.obeyed, case.record.obeyed)
-    if has_obeyed_them is not None:
-        return ResolvedOwner.THEIRS if has_obeyed_them else ResolvedOwner.OURS
-    is_heard = _is_heard(case, now_ns)
+    rival_is_later = obeyed_later(rival.obeyed, case.record.obeyed)
+    if rival_is_later is not None:
+        return ResolvedOwner.THEIRS if rival_is_later else ResolvedOwner.OURS
+    is_heard = _has_recent_traffic(case, now_ns)
     other = rival.connection if not rival.is_same else None
     if is_heard and other is not None and case.whereabouts.heard_beside == other.client:
         return ResolvedOwner.BOTH
-    # Under two ids each is told that the other one's epoch is higher: both would yield.
+    # With one IKE_SA under two client IDs, each gateway is told that the other has the higher epoch. Both
+    # would yield without a contest.
     if is_heard or case.is_contested or rival.is_same:
         return ResolvedOwner.CONTESTED
     return ResolvedOwner.UNHEARD if _has_one_ike_sa(case, rival) else ResolvedOwner.CONNECTED_TWICE
 
 
 class Conflicts(FailoverComponent):
-    """Does what `resolve_owner` says, and waits for the client's word where that has to decide."""
+    """Acts on `resolve_owner`, and runs the contests that the client's traffic has to decide."""
 
     def __init__(
         self, shared: FailoverDependencies, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
@@ -87,10 +92,10 @@ class Conflicts(FailoverComponent):
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 
     def meet(self, case: ClientContext, rival: Rival, *, now_ns: int) -> bool:
-        """Somebody owns a client of ours under a higher epoch.
+        """Handle a rival that owns one of this gateway's clients under a higher epoch.
 
         Returns:
-            True if we yielded; False if the client stays, or we wait for its word.
+            True if this gateway yielded. False if it keeps the client, or the outcome is still open.
         """
         match resolve_owner(case, rival, now_ns=now_ns):
             case ResolvedOwner.TARGETS:
@@ -104,77 +109,81 @@ class Conflicts(FailoverComponent):
                 self.give_up(case, rival, now_ns=now_ns)
             case ResolvedOwner.CONNECTED_TWICE:
                 case.whereabouts.note_heard_beside(None)
-                self._have_asked(case, rival)
+                self._queue_liveness_check(case, rival)
             case ResolvedOwner.CONTESTED:
-                self._wait_for_its_word(case, rival, now_ns)
+                self._contest(case, rival, now_ns)
         return not case.is_ours
 
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
-        """An owned client proved that it speaks to us: by authentic ESP or IKE."""
+        """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins the contest.
+        """
         case.whereabouts.hear(now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
 
     def hear_claim(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
-        """Somebody wants a client that we own: tell it, above whatever epoch it knows of if we can.
+        """Answer a claim for an owned client with an ownership announcement.
 
-        While the client has yet to decide between us and another owner, who may have died since, what it said
-        before does not count.
+        If the client has sent traffic recently, first raise the epoch above the claim's. That is not done
+        during a contest: the client may have moved since to the other owner, which may have died.
         """
         # mark: owner-keeps-heard-client
-        if rival.epoch > case.record.epoch and _is_heard(case, now_ns) and not case.is_contested:
+        if rival.epoch > case.record.epoch and _has_recent_traffic(case, now_ns) and not case.is_contested:
             self.overtake(case, rival, now_ns=now_ns)
         self._announcer.tell(rival.gateway, case.client)
 
     def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
-        """Another gateway leaves the client to us."""
+        """End a contest because the rival has given the client up, and resume the postponed rekey."""
         case = self._contexts.ours(client)
         contest = case.whereabouts.contest if case is not None else None
         # mark: rekey-after-rival-yields
         if case is not None and contest is not None and contest.rival.gateway == gateway:
             # mark: rival-yields
-            self._settle(case)
+            self._end_contest(case)
             self._rekeys.replace_keys(case, now_ns=now_ns)
 
     def overtake(
         self, case: ClientContext, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
     ) -> None:
-        """The client is here: our epoch goes above the rival's.
+        """Keep the client: raise the epoch above the rival's, announce that, and schedule a rekey.
 
-        The rekey makes an end of it: under a new key nobody else has lanes, and no number is too low.
+        The rekey ends the conflict for good. The rival has no lanes of the new key, and the client's replay
+        window starts again.
 
         Args:
-            last_redirect: the one that the client has just answered, if that is how we know.
+            last_redirect: the redirect that the client has just confirmed, if that decided the conflict.
         """
         record = case.record
         if last_redirect is not None:
             record = msgspec.structs.replace(record, last_redirect=last_redirect)
         contest = case.whereabouts.contest
-        self._settle(case)
+        self._end_contest(case)
         counter = max(record.epoch.counter, rival.epoch.counter)
         former = (rival.gateway, *case.owned.former, *(holder.gateway for holder in record.replicas))
-        # The rival may have taken the client, and may die before it hears of us: what it left is told to its
-        # next boot.
+        # Record the rival as a former owner. It may have taken the client over and die before it learns the
+        # outcome, and then its next instance must be told what to clean up.
         lost = record.succeeded_by(rival.gateway, rival.epoch)
         self._contexts.own(
             lost.succeeded_by(self._me.gateway, Epoch.above(counter, self._me.boot)), former=former
         )
-        # The rival's route may outlive the rival.
+        # Update the route's generation, because the rival's route may outlive the rival.
         self._outbox.do(route_of(case.record))
         self._outbox.report("owner-asserted", client=record.client, gateway=rival.gateway)
         if contest is not None and contest.rival.gateway != rival.gateway:
-            # One with the same id has a lower epoch than ours now, or comes up again. Others never would.
+            # This also ended a contest with a third gateway. If that one uses the same client ID, it loses to
+            # the new epoch or conflicts again. Under another ID it would never learn the outcome.
             # mark: rival-told-under-its-id
-            self._tell_under_its_id(case, contest.rival)
+            self._announce_under_rival_id(case, contest.rival)
         if rival.connection is not None:
-            self._tell_under_its_id(case, rival)
+            self._announce_under_rival_id(case, rival)
         elif all(holder.gateway != rival.gateway for holder in case.owned.copies):
-            # It may be sending to the client: it does not wait until there are copies.
+            # The rival may be sending to the client, so announce now, without waiting for new copies.
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
 
-    def _tell_under_its_id(self, case: ClientContext, rival: Rival) -> None:
+    def _announce_under_rival_id(self, case: ClientContext, rival: Rival) -> None:
+        """Announce the ownership to a rival that knows the client under another ID. Otherwise do nothing."""
         if rival.connection is None:
             return
         if not rival.is_same:
@@ -185,16 +194,17 @@ class Conflicts(FailoverComponent):
     def give_up(
         self, case: ClientContext, successor: Rival, *, is_certain: bool = False, now_ns: int
     ) -> None:
-        """A higher epoch owns the client (rule R5): SAs go first, and no DELETE is sent.
+        """Yield the client to `successor`: remove its SAs, and send the client no DELETE (rule R5).
 
         Args:
-            is_certain: the client is there; else it is called, in case that it says nothing here or there.
+            is_certain: True if the client is known to be at the successor. Otherwise the successor is asked
+                to reclaim it, because an idle client may still point to this gateway.
         """
-        # It may yet obey a call of ours that is on its way.
+        # A request from this gateway that is still in flight could also bring the client back here.
         if not is_certain or case.record.first_untaken is not None:
             self._notices.leave_to(case.record, successor.gateway, successor.connection)
         if case.state is State.ACTIVATING:
-            # The takeover takes out what it has put in.
+            # The takeover is still running, and removes its own SAs.
             self._report_yielded(case)
             case.attempt.supersede()
             self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
@@ -202,19 +212,22 @@ class Conflicts(FailoverComponent):
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
 
     def disown(self, case: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
-        """A higher epoch owns the client, which has yet to be taken out. Returns our last record."""
+        """End the ownership in favour of `successor`, and return the last record. The caller removes the SAs.
+        """
         self._report_yielded(case)
         return self._contexts.disown(case, successor=successor.gateway, now_ns=now_ns)
 
     def _report_yielded(self, case: ClientContext) -> None:
         self._outbox.report("client-yielded", client=case.client)
-        self._settle(case)
+        self._end_contest(case)
 
-    def _wait_for_its_word(self, case: ClientContext, rival: Rival, now_ns: int) -> None:
+    def _contest(self, case: ClientContext, rival: Rival, now_ns: int) -> None:
+        """Start a contest, or update a running one with a rival of a higher epoch."""
         contest = case.whereabouts.contest
         if contest is None:
             self._outbox.report("owner-contested", client=case.client, gateway=rival.gateway)
-            # It would answer wherever it is, and that would not be its word.
+            # Postpone the rekey. The client would answer it whichever gateway it uses, and the response would
+            # be mistaken for evidence that the client is here.
             self._rekeys.cancel(case.client)
             case.whereabouts.contest_with(rival, now_ns)
             # mark: only-one-gateway-yields
@@ -224,6 +237,7 @@ class Conflicts(FailoverComponent):
             case.whereabouts.contest_with(rival, contest.since_ns)
 
     def _yield_silent(self, case: ClientContext, now_ns: int) -> None:
+        """End a contest that timed out: yield, or check the client first if the rival has another IKE_SA."""
         contest = case.whereabouts.contest
         if contest is None:
             return
@@ -231,22 +245,26 @@ class Conflicts(FailoverComponent):
         if _has_one_ike_sa(case, contest.rival):
             self.give_up(case, contest.rival, now_ns=now_ns)
         else:
-            self._have_asked(case, contest.rival)
+            self._queue_liveness_check(case, contest.rival)
 
-    def _have_asked(self, case: ClientContext, rival: Rival) -> None:
-        """It is, as soon as it can be (rule J3)."""
+    def _queue_liveness_check(self, case: ClientContext, rival: Rival) -> None:
+        """Queue a liveness check of the client, sent once no takeover is running (rule J3)."""
         case.whereabouts.queue_check(rival)
         self._contexts.note_changed(case)
 
-    def _settle(self, case: ClientContext) -> None:
-        """The client has decided, or need not."""
+    def _end_contest(self, case: ClientContext) -> None:
+        """End the contest, if there is one, and cancel its timeout."""
         case.whereabouts.end_contest()
         self._deadlines.cancel(Due.CONTEST, case)
 
 
 def _has_one_ike_sa(case: ClientContext, rival: Rival) -> bool:
-    """False if the rival has another connection, or we have replaced the IKE_SA on which the client obeyed
-    it. A gateway that stood still answers a rekey late: a client that took the answer hears nobody else."""
+    """True if the rival uses the same IKE_SA as this gateway, as far as is known.
+
+    False if the rival has another connection, or if this gateway has since rekeyed the IKE_SA on which the
+    client confirmed the rival's redirect. A stalled gateway can answer a rekey late, and a client that
+    accepts that response can then exchange IKE messages with no other gateway.
+    """
     if rival.connection is not None and not rival.is_same:
         return False
     earlier = case.record.state.ike_sas[:-1]
@@ -254,6 +272,6 @@ def _has_one_ike_sa(case: ClientContext, rival: Rival) -> bool:
     return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
 
 
-def _is_heard(case: ClientContext, now_ns: int) -> bool:
+def _has_recent_traffic(case: ClientContext, now_ns: int) -> bool:
     heard_ns = case.whereabouts.heard_ns
     return heard_ns is not None and now_ns - heard_ns <= RECENT_NS

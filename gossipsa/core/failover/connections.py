@@ -1,19 +1,21 @@
-"""One peer and its connections: each is a client of its own to everybody, and they share what is sent there.
+"""Handles peers with several connections: tells a stale connection from a second live one.
 
-A peer that connected anew left its former connection without a word. That has a record, which would be taken
-over when its gateway dies. And a peer may have several connections that live. If each of two has a network
-that the other one lacks, both are meant to live (`may_be_one`). Else nothing in IKE tells the two cases
-apart, so that this is what holds:
+Each connection is a client of its own, but connections of one peer can cover the same addresses. A peer that
+reconnects often abandons its old connection without a DELETE, and that stale record would be taken over when
+its gateway dies. A peer may also have several live connections. If each of two has a network that the other
+lacks, both are live (`may_be_one`). Otherwise IKE cannot tell the two cases apart, and these rules apply:
 
-- Whatever belongs to a connection that is served here is never touched for the sake of a record. The client
-  of that record is told to come without anything being installed, let alone blocked, before it answers.
-- A record ends when its peer is back: it connected here anew, or speaks on another connection while we call.
-  Not so if its gateway had several connections of the peer: nobody can say which one was given up.
-- Connections that one gateway had at one time live beside each other: none of them ends another one's record.
-- Whatever a connection took the place of, it did so when it was made: one that has moved since ends nothing.
-- One IKE_SA is one connection, whatever ids it has: two gateways cannot both keep it, nor one have it twice.
+- A takeover never disturbs a connection that is served here. It redirects its client first, and installs or
+  blocks nothing before the response.
+- A dead gateway's record is dropped when its peer is back: the peer has reconnected, or sends traffic on
+  another connection during the redirect. The exception is a gateway that had several connections of the peer,
+  because it is unknown which of them was abandoned.
+- Connections that one gateway had at the same time coexist. None of them makes another's record stale.
+- A connection replaces others only when it is established. A later move to another gateway replaces nothing.
+- One IKE_SA is one connection, whatever its client IDs. Two gateways cannot both keep it, and one gateway
+  cannot install it twice.
 
-All of this is looked at whenever a client became ours, or more is known of what lies behind it (rule J4).
+The rules are checked whenever this gateway gains a client, or a client's networks change (rule J4).
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ _INTERVAL_NS = 200_000_000
 
 
 def has_spoken(before: ClientState, after: ClientState) -> bool:
-    """True if only a message of the client can have led from one state to the other."""
+    """True if the change from `before` to `after` proves that the client has sent an IKE message."""
     return (
         before.ike_sa.spis != after.ike_sa.spis
         or before.ike_sa.message_id_responder < after.ike_sa.message_id_responder
@@ -46,55 +48,57 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
 
 
 class Connections(FailoverComponent):
-    """Finds those of one peer, among owned clients and among records kept for others."""
+    """Matches the connections of one peer across owned clients and stored copies."""
 
     def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers, conflicts: Conflicts) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._conflicts = conflicts
-        self._looked_ns = 0
+        self._checked_ns = 0
         self.route_generations = RouteGenerations(shared)
 
     def served_here(self, record: ClientRecord) -> Iterator[ClientContext]:
-        """Owned clients that may have taken the place of another connection of their peer, or lost it."""
+        """Yield the owned clients that may have replaced the connection of `record`, or been replaced by it.
+        """
         for client in self._replicator.index.of_peer(record.state):
             case = self._contexts.ours(client)
             if case is not None and client != record.client and may_be_one(case.record.state, record.state):
                 yield case
 
     def look_at_peer(self, case: ClientContext, *, now_ns: int) -> None:
-        """Something is new of an owned client: looks at whatever else is here of its peer."""
+        """Check a new or changed owned client against the stored copies of the same peer (rule J4)."""
         self._note_networks(case.record)
         others = self._store.predecessors(case.record)
         self.route_generations.supersede(case, others, now_ns=now_ns)
         if not others:
             return
-        self._note(case, self._rivals_of(case.record))
+        self._note_other_connections(case, self._rivals_of(case.record))
         for other in others:
-            if (called := self._contexts.being_taken(other.client)) is not None:
-                self._takeovers.call_quietly(called, now_ns=now_ns)
+            if (takeover := self._contexts.being_taken(other.client)) is not None:
+                self._takeovers.call_quietly(takeover, now_ns=now_ns)
         if case.installed.found_ns is None:
-            # It has just connected, or answered. Of one that was found again that is not known.
+            # The client has just connected or answered a redirect. An adopted client may have done neither.
             self.spoke(case, is_new=True, now_ns=now_ns)
             return
         for other in others:
             if other.state.shares_ike_sa(case.record.state) and self._has_living_owner(other):
-                # That copy came before the client was found.
+                # The copy arrived before the client was adopted, so `kept` could not see the duplicate.
                 # mark: found-client-claimed
-                self._claim(other, case.record)
+                self._announce_replacement(other, case.record)
 
     def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[ClientContext]:
-        """Who had an IKE_SA of ours under another id is gone. Returns the clients that stay with it."""
+        """Drop a copy that has an owned client's IKE_SA under another ID, and return the matching clients."""
         staying = [case for case in self.served_here(record) if case.record.state.shares_ike_sa(record.state)]
         for case in staying:
-            self._end(record, case.record, now_ns)
+            self._drop_replaced(record, case.record, now_ns)
         return staying
 
     def tick(self, *, now_ns: int) -> None:
-        """Ends the records of clients that are called, and speak to us on another connection meanwhile."""
-        if now_ns < self._looked_ns + _INTERVAL_NS:
+        """Drop the copies of clients that are being redirected while their peer uses another connection here.
+        """
+        if now_ns < self._checked_ns + _INTERVAL_NS:
             return
-        self._looked_ns = now_ns
+        self._checked_ns = now_ns
         for client, since_ns in self._takeovers.called_quietly():
             record = self._store.get(client)
             # mark: several-records-checked
@@ -104,31 +108,32 @@ class Connections(FailoverComponent):
                 is_heard = case.whereabouts.is_heard_since(since_ns + FRESH_NS)
                 # mark: old-connection-forgotten
                 if is_heard and record.client not in case.whereabouts.beside:
-                    self._end(record, case.record, now_ns)
+                    self._drop_replaced(record, case.record, now_ns)
                     break
 
     def spoke(self, case: ClientContext, *, is_new: bool = False, now_ns: int) -> None:
-        """An owned client sent something by IKE: what it was before is nobody's to take over.
+        """Drop the copies that an owned client has replaced, now that it has sent an IKE message.
 
         Args:
-            is_new: the connection is new to us: owners of others that live may not know of it.
+            is_new: True if the connection is new to this gateway. Live owners of the peer's other connections
+                may not know of it, and are notified.
         """
         for old in self._rivals_of(case.record, self._replicator.index.peer_keys_of(case.client)):
             if old.client in case.whereabouts.beside:
                 continue
             if self._has_living_owner(old):
                 if is_new:
-                    # It decides by whom the client is heard.
-                    self._claim(old, case.record)
-            elif self._is_ended_by(old, case.record):
-                self._end(old, case.record, now_ns)
+                    # That owner decides by the client's traffic (conflict.py).
+                    self._announce_replacement(old, case.record)
+            elif self._is_replaced_by(old, case.record):
+                self._drop_replaced(old, case.record, now_ns)
 
     def kept(self, record: ClientRecord, *, known: PackedRecord | None, now_ns: int) -> None:
-        """An owner has put a record here.
+        """Check a newly stored copy against the same peer's owned clients and other copies.
 
         Args:
-            known: the version that was here before, if there was one: who else has the client was told then,
-                and may be the newer one of the two unless the client has spoken since.
+            known: the previously stored version, if any. The other owners were notified when that arrived.
+                Their connections may be the newer ones, unless the client has used this one since.
         """
         if known is None or known.epoch != record.epoch or known.peer_keys != peer_keys(record.state):
             self.route_generations.note(record, now_ns=now_ns)
@@ -138,40 +143,42 @@ class Connections(FailoverComponent):
             is_same = record.state.shares_ike_sa(case.record.state)
             if record.client in case.whereabouts.older and not is_same:
                 if known is None or known.epoch != record.epoch:
-                    # Its owner began anew, or is another one, and may not have heard.
-                    self._claim(record, case.record)
+                    # The owner has restarted or changed, and may have missed the earlier announcement.
+                    self._announce_replacement(record, case.record)
             elif is_same or not self.may_both_live(case, record.client):
                 if is_same and record.epoch < case.record.epoch:
-                    self._claim(record, case.record)
+                    self._announce_replacement(record, case.record)
                     continue
                 rival = Rival(record.owner, record.epoch, record.obeyed, RecordVersion.of(record), is_same)
                 self._conflicts.meet(case, rival, now_ns=now_ns)
         if record.former_owners:
-            # What it took the place of was seen when it was made.
+            # This connection has moved. Any that it replaced were handled when it was established.
             return
         predecessors = self._rivals_of(record)
         # mark: record-new-to-replica
         if known is None:
-            # New here need not be new: its owner may have had it for long, and placed it anew just now, or
-            # be asking in vain whether the client is there still.
+            # A first copy need not be a new connection. The owner may have just chosen this replica for an
+            # old one, or be checking on a client that no longer answers.
             # mark: newest-connection-judged
             is_newest = not record.counters and record.first_untaken is None
         else:
             is_newest = not predecessors or has_spoken(known.unpack().state, record.state)
         for old in predecessors:
             if old.owner == record.owner:
-                # Its IKE daemon knows both.
+                # One IKE daemon has both connections, and handles duplicates itself.
                 continue
             if self._has_living_owner(old):
                 if known is None:
                     # mark: older-connection-claimed
-                    self._claim(old, record)
-            elif is_newest and self._is_ended_by(old, record):
-                self._end(old, record, now_ns)
+                    self._announce_replacement(old, record)
+            elif is_newest and self._is_replaced_by(old, record):
+                self._drop_replaced(old, record, now_ns)
 
     def hear_of_ike_sa(self, other: Ownership, *, now_ns: int) -> None:
-        """A gateway owns a client that we do not know by that id. We may have its IKE_SA under another one,
-        and no copy of either record is anywhere to show it."""
+        """Start a conflict if an announced client has the IKE_SA of an owned client with another ID.
+
+        The announcement may be the only evidence, if no gateway has a copy of either record.
+        """
         if other.obeyed is None or other.connection is not None:
             return
         case = self._contexts.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
@@ -182,7 +189,7 @@ class Connections(FailoverComponent):
             self._conflicts.meet(case, rival, now_ns=now_ns)
 
     def is_same(self, case: ClientContext, other: Ownership) -> bool:
-        """True if another gateway is known to have the very same connection under another id."""
+        """True if the announced ownership is known to cover this client's IKE_SA under another client ID."""
         if other.connection is None:
             return False
         if other.obeyed is not None and other.obeyed.spis == case.ike_sa.spis:
@@ -191,21 +198,22 @@ class Connections(FailoverComponent):
         return kept is not None and kept.state.shares_ike_sa(case.record.state)
 
     def may_both_live(self, case: ClientContext, other: ClientId) -> bool:
-        """True if an owned client is not to be given up to a gateway that has another connection of its peer.
+        """True if an owned client must not be yielded to `other`, the peer's connection at another gateway.
 
-        A peer that has several here may have made one more, or one in place of any of these: the IKE daemon
-        finds out.
+        That holds if `other` is older or is known to coexist. It also holds if the peer has several
+        connections here: `other` may be an additional one or replace any of them, and the IKE daemon will
+        find out which.
         """
         if other in case.whereabouts.older or other in case.whereabouts.beside:
             return True
         return any(each.record.client != other for each in self.served_here(case.record))
 
     def claim_if_served(self, record: ClientRecord) -> bool:
-        """True if the client of a record that is kept here is ours under another id: its owner is told."""
+        """If an owned client may have replaced this copy's connection, notify its owner and return True."""
         for case in self.served_here(record):
             # mark: owner-told-of-twin
             if record.client not in case.whereabouts.beside:
-                self._claim(record, case.record)
+                self._announce_replacement(record, case.record)
                 return True
         return False
 
@@ -213,8 +221,8 @@ class Connections(FailoverComponent):
         owner = GatewayInstance(record.owner, record.epoch.boot)
         self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
 
-    def _note(self, case: ClientContext, others: tuple[ClientRecord, ...]) -> None:
-        """What else was known of the peer when a client came."""
+    def _note_other_connections(self, case: ClientContext, others: tuple[ClientRecord, ...]) -> None:
+        """Remember, once, which other connections of the peer existed when this client arrived."""
         taken, whereabouts = case.whereabouts.taken, case.whereabouts
         if whereabouts.older or whereabouts.beside:
             return
@@ -224,29 +232,34 @@ class Connections(FailoverComponent):
             whereabouts.note_beside(other.client for other in others if other.epoch.boot == taken.epoch.boot)
 
     def _rivals_of(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
-        """Records kept here that may be of the same connection, before or after it was made anew."""
+        """Return the stored copies that may be an earlier or a later connection in place of `record`."""
         others = self._store.predecessors(record, keys)
         return tuple(other for other in others if may_be_one(other.state, record.state)) if others else ()
 
-    def _is_ended_by(self, old: ClientRecord, new: ClientRecord) -> bool:
-        """Whether a record of a gateway that is not there is needed no more."""
+    def _is_replaced_by(self, old: ClientRecord, new: ClientRecord) -> bool:
+        """True if `new` makes `old` obsolete. The owner of `old` is suspected, dead, restarted or has left.
+        """
         # mark: left-owner-record-kept
         if self._peers.has_left(old.owner) and old.state.shares_ike_sa(new.state):
-            # Two IKE daemons have it, and the client may well be at that one: its owner finds it by this.
+            # Two IKE daemons have this IKE_SA, and the client may be using the other one. Its gateway needs
+            # this copy to adopt the client when gossipsa returns there.
             return False
         return not self._had_several(old)
 
     def _had_several(self, record: ClientRecord) -> bool:
-        """True if the gateway that fell silent had more connections of the peer: only the peer knows which of
-        them it gave up, and answers on the others."""
+        """True if the record's owner had other connections of the same peer.
+
+        Only the peer knows which of them it has abandoned. It answers redirects on the others.
+        """
         return any(other.epoch.boot == record.epoch.boot for other in self._rivals_of(record))
 
     def _has_living_owner(self, record: ClientRecord) -> bool:
         owner = GatewayInstance(record.owner, record.epoch.boot)
         return self._peers.holder(record.owner) == owner and self._peers.is_alive(record.owner)
 
-    def _end(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
-        """Nobody needs the old record any more. Others that keep it hear so from the client's gateway."""
+    def _drop_replaced(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
+        """Drop a replaced copy. If this gateway owns the replacement, tell the other replicas to drop it too.
+        """
         self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
         if new.owner != self._me.gateway and new.state.shares_ike_sa(old.state):
             self._takeovers.leave_to_twin(old.client, new.owner, RecordVersion.of(new))
@@ -257,7 +270,7 @@ class Connections(FailoverComponent):
                 if holder != self._me and self._peers.holder(holder.gateway) == holder:
                     self._outbox.send(holder.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
-    def _claim(self, old: ClientRecord, new: ClientRecord) -> None:
-        """Tells the owner of a record that another gateway has the client, under another id."""
+    def _announce_replacement(self, old: ClientRecord, new: ClientRecord) -> None:
+        """Tell the owner of `old` that the peer is connected elsewhere, under the client ID of `new`."""
         ownership = Ownership.under_another_id(RecordVersion.of(old), new)
         self._outbox.send(old.owner, AnnounceOwnership(ownerships=(ownership,)))

@@ -1,6 +1,7 @@
-"""Whatever matters to the takeovers of this gateway, as it happens: each becomes an event of `states.py`.
+"""The entry point for takeovers: turns inputs into events of the state machine in `states.py`.
 
-What follows from an event is in takeovers.py and claims.py.
+The inputs are membership changes, service address moves, mesh messages, results of effects, and clients' IKE
+messages. The actions that the events trigger are in takeovers.py and claims.py.
 """
 
 from __future__ import annotations
@@ -30,15 +31,16 @@ from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
 
 _IDLE = frozenset({State.WAITING, State.YIELDED, State.HELD})
-"""There may be very many in these states: nothing of them is installed, or claimed."""
+"""Takeover states in which nothing is claimed or installed. They can hold very many clients, so bulk changes
+go through the backlog."""
 
 
 class Coordinator(FailoverComponent):
-    """All takeovers of this gateway, and its part in those of others.
+    """Drives this gateway's takeovers, and its part in the takeovers of other replicas.
 
     Args:
-        calls_client_of: hears of an owner that is taken for dead, before a client of it is called.
-        awaits_clients_of: True for a gateway whose clients would bring their records.
+        calls_client_of: called with an owner that is believed dead, before one of its clients is redirected.
+        awaits_clients_of: returns True for a gateway whose clients may arrive with tickets.
     """
 
     def __init__(
@@ -60,17 +62,17 @@ class Coordinator(FailoverComponent):
             shared, turns=turns, numbers=numbers, calls_client_of=calls_client_of, open_doors=open_doors
         )
 
-    # What the composition asks
+    # Queries
 
     def state_of(self, client: ClientId) -> State | None:
-        """None for a client that is not being taken over."""
+        """Return the client's takeover state, or None if it is not being taken over."""
         case = self._contexts.being_taken(client)
         if case is None:
             return State.WAITING if client in self._dead_gateways else None
         return case.state
 
     def states(self) -> Iterator[tuple[ClientId, State]]:
-        """All clients that are."""
+        """Yield every client that is being taken over or waits for its turn, with its state."""
         for case in self._contexts.takeovers():
             yield case.client, case.state
         for client in self._dead_gateways:
@@ -78,12 +80,15 @@ class Coordinator(FailoverComponent):
                 yield client, State.WAITING
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
-        """To which address those speak, their replicas, and how many; but for who was called in vain."""
+        """Yield the clients that await a takeover, in groups: gateway address, replicas, number of clients.
+
+        Clients that have been held are left out, because their takeover has already failed once.
+        """
         begun = {case.client: case.attempt.held_until_ns is None for case in self._contexts.takeovers()}
         clients = [client for client, is_untried in begun.items() if is_untried]
         copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
         copies += self._dead_gateways.unbegun_copies(but=begun)
-        # Records share these two objects: to compare them by value would take most of the time.
+        # Records share these two objects. Comparing them by value would dominate the run time.
         keys = [(id(kept.address), id(kept.replicas)) for kept in copies]
         alike = dict(zip(keys, copies, strict=True))
         for key, count in Counter(keys).items():
@@ -91,7 +96,7 @@ class Coordinator(FailoverComponent):
             yield alike[key].address, alike[key].replicas, count
 
     def count_states(self) -> Counter[State]:
-        """Of clients that have a copy here. Those that wait may be very many, and are not looked at."""
+        """Count the takeovers of stored copies by state, without visiting those that have not begun."""
         begun = [case for case in self._contexts.takeovers() if case.client in self._store]
         counts = Counter(case.state for case in begun)
         by_owner = Counter(case.attempt.owner for case in begun)
@@ -99,10 +104,10 @@ class Coordinator(FailoverComponent):
         return counts
 
     def is_busy(self, *, now_ns: int) -> bool:
-        """True while clients are being moved."""
+        """True while takeovers are running or due."""
         return self.takeovers.is_moving or self._dead_gateways.has_backlog(now_ns=now_ns)
 
-    # Time
+    # Timers
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return earliest(
@@ -111,7 +116,8 @@ class Coordinator(FailoverComponent):
         )
 
     def tick(self, *, now_ns: int) -> None:
-        """Whatever is due. Never fails for being called early."""
+        """Send due liveness probes, and begin and claim the clients whose turn has come. Safe to call early.
+        """
         for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, now_ns=now_ns):
             record = self._store.get(client) if self._contexts.being_taken(client) is None else None
             if record is not None:
@@ -119,7 +125,7 @@ class Coordinator(FailoverComponent):
         self.takeovers.tick(now_ns=now_ns)
 
     def finish(self, *, now_ns: int) -> None:
-        """Ends a run of the core: hands out slots, and sends what was gathered."""
+        """End a run of the core: stand by for released clients, fill free slots, and send the notices."""
         for record in self._contexts.take_released():
             if not self._is_leaving:
                 # mark: former-owner-stands-by
@@ -130,8 +136,10 @@ class Coordinator(FailoverComponent):
     # Membership
 
     def leave(self, *, now_ns: int) -> None:
-        """Ends all takeovers but those whose clients have answered, and begins none any more: whoever hears
-        that we left goes on in our place."""
+        """Abort all takeovers whose clients have not answered, and begin no more.
+
+        The other replicas continue when they learn that this gateway has left the mesh.
+        """
         self._is_leaving = True
         self._dead_gateways.forget_all()
         for case in self._contexts.takeovers():
@@ -140,18 +148,23 @@ class Coordinator(FailoverComponent):
                 self.takeovers.superseded(case.client, None, now_ns=now_ns)
 
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
-        """Asks its IKE daemon, if any client may have to be taken over."""
+        """Start probing a suspected gateway's IKE daemon, if its clients may have to be taken over."""
         if not self._is_leaving and self._dead_gateways.suspected(name):
             self.tick(now_ns=now_ns)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
+        """Handle a gateway that is declared dead. Takeovers begin once its IKE daemon is silent too."""
         self._gateway_lost(name, now_ns)
         if not self._is_leaving:
             self._dead_gateways.failed(name)
             self.tick(now_ns=now_ns)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
-        """It learns of a client of its own that may obey us: we may die meanwhile."""
+        """Abort the takeovers of a gateway that is alive after all, except those that are past `installing`.
+
+        The owner is told at once which of its clients have been redirected. It can then reclaim them even if
+        this gateway dies before it reports the outcome.
+        """
         self._dead_gateways.forget(name)
         idle = []
         for case in self._contexts.takeovers():
@@ -174,13 +187,12 @@ class Coordinator(FailoverComponent):
             self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
-        """It said goodbye: its clients are not to be taken over, though it may have been suspected."""
+        """Handle a gateway that left the mesh. Its clients stay with it, even if it was suspected before."""
         self._gateway_lost(name, now_ns)
         self._dead_gateways.forget(name)
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
-        """A new boot: whatever it was taking over, it forgot. Whether the old one was suspected no longer
-        matters."""
+        """Handle a new instance of a gateway. The old instance's claims and any suspicion of it are void."""
         self._dead_gateways.forget(name)
         self.claims.rival_lost(name, now_ns=now_ns)
 
@@ -189,12 +201,16 @@ class Coordinator(FailoverComponent):
             self.tick(now_ns=now_ns)
 
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
-        """It neither takes clients over nor answers any more."""
+        """Stop waiting for a gateway's takeovers, and for its answers to claims."""
         self.claims.rival_lost(name, now_ns=now_ns)
         self.claims.holder_lost(name, now_ns=now_ns)
 
     def hear_end_of_claims(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
-        """Who called a client of ours in vain has an old copy, of which we may know nothing."""
+        """Handle the end of another gateway's claims.
+
+        If it claimed a client that is owned here and is not one of its replicas, it has a stale copy. An
+        ownership announcement makes it drop that copy.
+        """
         self.claims.hear_end(sender, message, now_ns=now_ns)
         for version in message.versions:
             owned = self._replicator.get(version.client)
@@ -205,13 +221,16 @@ class Coordinator(FailoverComponent):
     # Service addresses
 
     def address_came(self, address: IpAddress, *, now_ns: int) -> None:
-        """Clients that speak to it hear nobody else: whoever was before us lets go of them."""
+        """Start the waiting takeovers of a service address's clients, now that this gateway holds it.
+
+        No other gateway can reach those clients, so there is no reason to wait for nearer replicas.
+        """
         self._dead_gateways.order_anew()
         idle = [case.client for case in self._contexts.takeovers() if case.state in _IDLE]
         idle.sort(key=self._store.activity, reverse=True)
-        self._backlog.begin(partial(self._take_at, address), idle, now_ns=now_ns)
+        self._backlog.begin(partial(self._take_with_address, address), idle, now_ns=now_ns)
 
-    def _take_at(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
+    def _take_with_address(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
         case, kept = self._contexts.being_taken(client), self._store.peek(client)
         if case is None or kept is None or kept.address != address:
             return
@@ -221,19 +240,21 @@ class Coordinator(FailoverComponent):
             self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
     def address_left(self, address: IpAddress, *, now_ns: int) -> None:
-        """Nobody hears us from there, or ever did: the next taker need not wait for us."""
+        """Abort the redirects from an address that was lost or could not be added, so that its next holder
+        need not wait."""
         for case in self._contexts.takeovers():
             redirect = case.attempt.redirect
             # mark: refused-address-ends-redirects
             if case.state is State.REDIRECTING and redirect and redirect.local.address == address:
                 self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
 
-    # Clients that are given to us
+    # Releases, tickets and offers
 
     def hear_release(
         self, sender: GatewayInstance, versions: tuple[RecordVersion, ...], *, now_ns: int
     ) -> None:
-        """A gateway that started anew holds nothing of these clients: no verdict of death is needed."""
+        """Take over clients that their owner has released, for example after a restart. It need not be dead.
+        """
         # mark: leaving-starts-no-takeover
         if self._is_leaving:
             return
@@ -245,7 +266,11 @@ class Coordinator(FailoverComponent):
             self.takeovers.released(case, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
-        """A client brought its record, which is a copy here by now; False if we take nobody over."""
+        """Handle a record from a client's ticket, which is already in the store.
+
+        Returns:
+            False if this gateway is leaving the mesh, and takes no client over.
+        """
         if not self._is_leaving:
             self._begin_with_brought(record, now_ns)
         return not self._is_leaving
@@ -253,7 +278,7 @@ class Coordinator(FailoverComponent):
     def _begin_with_brought(self, record: ClientRecord, now_ns: int) -> None:
         owner = record.owner
         if self._peers.is_alive(owner):
-            # A boot that does not know the client finds out, and releases it.
+            # A restarted owner gets the record, and releases the client if it does not have it.
             self._notices.remind_restarted_owner(record)
         elif self._dead_gateways.is_begun(owner):
             self.takeovers.begin(record, now_ns=now_ns)
@@ -266,10 +291,10 @@ class Coordinator(FailoverComponent):
     def hear_offers(
         self, sender: GatewayInstance, message: OfferClients, *, willing: bool, now_ns: int
     ) -> None:
-        """A living owner wants clients moved to us, if we are willing."""
+        """Accept or refuse each client that its owner offers in a switchover."""
         for offer in message.offers:
             if offer.client in self._replicator:
-                # It answered us, and the owner did not hear of it.
+                # The switchover is complete, but the former owner has missed the announcement.
                 self._announcer.tell(sender.gateway, offer.client)
                 continue
             accepted = willing and not self._is_leaving and self._accept(sender, offer, now_ns)
@@ -277,7 +302,7 @@ class Coordinator(FailoverComponent):
             self._notices.tell_owner(sender.gateway, offer.client, offer.epoch, outcome)
 
     def _accept(self, sender: GatewayInstance, offer: Offer, now_ns: int) -> bool:
-        """Begins, or goes on with, a planned move; False if we lack what it needs."""
+        """Begin a switchover, or confirm a repeated offer. Return False to refuse the offer."""
         case = self._contexts.being_taken(offer.client)
         if case is not None:
             # mark: consented-takeover-checked
@@ -295,7 +320,7 @@ class Coordinator(FailoverComponent):
     # Results of effects
 
     def _in_flight(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
-        """The client for whose takeover something was done, if that is under way still."""
+        """Return the client's context if its takeover under `epoch` is still in progress."""
         case = self._contexts.being_taken(client)
         return case if case is not None and case.attempt.epoch == epoch else None
 
@@ -312,8 +337,9 @@ class Coordinator(FailoverComponent):
     def removed(
         self, client: ClientId, epoch: Epoch, counters: tuple[SaCounters, ...], *, now_ns: int
     ) -> None:
-        """`counters`: the kernel's last numbers of the client's SAs."""
-        # It may have obeyed us, unheard or not yet heard: then they count when it is installed again.
+        """Handle the removal of a client's SAs. `counters` are their last values in the kernel."""
+        # The client may have sent ESP here without a response arriving. Keep the counters for the replay
+        # windows of a later installation.
         # mark: counters-kept-after-removal
         self._store.received_here(client, counters)
         case = self._contexts.being_taken(client)
@@ -321,10 +347,11 @@ class Coordinator(FailoverComponent):
             return
         attempt, provisional = case.attempt, case.installed.provisional
         if counters and case.state is State.ACTIVATING and provisional is not None:
-            # It is being installed anew, and may have sent something since it obeyed.
+            # The SAs are being reinstalled. The new ones must reject what the old ones have received.
             self._outbox.do(CloseWindow(client=client, state=provisional, counters=counters))
         elif counters and attempt.with_address and self._peers.is_alive(attempt.owner):
-            # At its service address we got its packets without any answer of it, and its owner goes on.
+            # The client's packets arrived here while this gateway held the service address, but the owner
+            # keeps the client. Its replay windows must cover those packets.
             # mark: standby-counters-sent-to-owner
             update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
             self._notices.close_windows(attempt.owner, update)
@@ -332,10 +359,10 @@ class Coordinator(FailoverComponent):
             self._contexts.fire(case, Event.REMOVED, now_ns=now_ns)
 
     def failed(self, client: ClientId, epoch: Epoch, reason: str, *, now_ns: int) -> bool:
-        """Something that may have been for a takeover of ours could not be done.
+        """Handle a failed effect, which may belong to a takeover.
 
         Returns:
-            True if the client has answered, and is not installed: not yet, or not yet anew.
+            True if the client has already answered, but its late installation has not completed.
         """
         case = self._in_flight(client, epoch)
         if case is None:
@@ -345,28 +372,32 @@ class Coordinator(FailoverComponent):
         return is_missing
 
     def ike_daemon_began_anew(self) -> None:
-        """It has lost the clients that are yet to answer. The kernel has their SAs, and so they may."""
+        """Mark the clients that are being redirected as lost by the restarted IKE daemon.
+
+        The kernel still has their SAs, so the takeovers continue. Each client is restored after activation.
+        """
         for case in self._contexts.takeovers():
             if case.state is State.REDIRECTING:
                 # mark: lost-by-ike-daemon
                 case.installed.ike_daemon_restarted()
 
-    # What clients say
+    # IKE messages from clients
 
     def ike_received(
         self, header: Header, data: bytes, source: Endpoint, *, now_ns: int
     ) -> list[ClientContext]:
-        """Perhaps a client's answer, or a word of a client that is held. Returns who has answered.
+        """Pass an IKE message to the takeovers on its IKE_SA. Return those whose redirect it confirms.
 
-        Where an authentic message came from is where the client is (RFC 7296 section 2.23): it may have
-        roamed, and a NAT may give it another port towards us than towards its former gateway.
+        A request makes a held or yielded takeover retry at once. The source of an authentic message becomes
+        the client's address (RFC 7296 section 2.23): the client may have roamed, and a NAT may map it to
+        another port for this gateway than for its former owner.
         """
         answered, spis = [], IkeSpis(header.spi_i, header.spi_r)
         self.takeovers.late_rekeys.ike_received(spis, data, now_ns=now_ns)
         for case in self._contexts.listening_on(spis):
             redirect = case.attempt.redirect
             if not header.is_response:
-                self._hear_request(case, header, data, source, now_ns)
+                self._handle_request(case, header, data, source, now_ns)
             elif case.state is State.REDIRECTING and redirect is not None:
                 if redirect.hear(data):
                     redirect.remote = source
@@ -376,7 +407,7 @@ class Coordinator(FailoverComponent):
                     self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
         return answered
 
-    def _hear_request(
+    def _handle_request(
         self, case: ClientContext, header: Header, data: bytes, source: Endpoint, now_ns: int
     ) -> None:
         attempt, record = case.attempt, self._store.get(case.client)

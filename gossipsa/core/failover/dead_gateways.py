@@ -1,15 +1,14 @@
-"""Gateways that are gone, with a goodbye or without, and who goes on with their clients.
+"""Tracks gateways that are suspected, dead or have left, and decides when their clients are taken over.
 
-`DeadGateways`: those that are suspected or taken for dead, and whose clients may have to be taken over. The
-verdict of the mesh is one on gossipsa. The IKE daemon beside it may live and serve its clients, so it is
-asked for a sign of life before any of them is touched.
+`DeadGateways` handles gateways that are suspected or declared dead. Membership only shows that gossipsa is
+silent there. The IKE daemon may still be serving its clients, so no takeover begins while it answers.
 
-`IkeLiveness`: the questions to it. They are asked while suspicion runs, so that the answer costs no time. A
-sidecar's death is no gateway's death: as long as the IKE daemon answers, nobody touches its clients.
+`IkeLiveness` sends the liveness probes to one such IKE daemon. Probing starts with the suspicion, so that it
+overlaps failure detection and does not delay the takeover.
 
-`LeftGateways`: those that said goodbye. Their clients stay with the IKE daemon there, and nobody takes them
-over. Copies are kept, since gossipsa may only be restarted, and finds its clients by them; but they are keys,
-and not kept for ever.
+`LeftGateways` handles gateways that left the mesh in an orderly way. Their clients stay with the IKE daemon
+there. The copies are kept because gossipsa may only be restarting, and needs them to adopt its clients. They
+contain keys, so they expire.
 """
 
 from __future__ import annotations
@@ -29,8 +28,8 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
 
 _RECORDS_READ = 16
 _BEGUN_AT_ONCE = 64
-"""Some 3 ms of work: an answer to the first claims, after which the first clients are installed, waits no
-longer than that."""
+"""Takeovers begun in one tick, about 3 ms of work. This bounds how long the answers to the first claims, and
+so the first installations, have to wait."""
 
 
 class _DeadGateway:
@@ -45,7 +44,7 @@ class _DeadGateway:
 
 
 class DeadGateways(FailoverComponent):
-    """Asks their IKE daemons, and says with which clients to begin, in which order."""
+    """Probes the IKE daemons of suspected and dead gateways, and yields their clients in takeover order."""
 
     def __init__(
         self,
@@ -60,22 +59,22 @@ class DeadGateways(FailoverComponent):
         self._gateways: dict[GatewayName, _DeadGateway] = {}
 
     def has_backlog(self, *, now_ns: int) -> bool:
-        """Return True if the turn of some dead gateway's client has come. Every run asks this."""
+        """Return True if the turn of some dead gateway's client has come. Called in every run."""
         due_ns = self._next_turn_ns() if self._gateways else None
         return due_ns is not None and due_ns <= now_ns
 
     def __contains__(self, client: ClientId) -> bool:
-        """True for a client that is yet to be begun with."""
+        """True for a dead gateway's client whose takeover has not begun."""
         kept = self._store.peek(client) if self._gateways else None
         dead = self._gateways.get(kept.owner) if kept is not None else None
         return dead is not None and client in dead.unbegun
 
     def __iter__(self) -> Iterator[ClientId]:
-        """Clients that are yet to be begun with."""
+        """Iterate over the dead gateways' clients whose takeovers have not begun."""
         return (client for dead in self._gateways.values() for client in dead.unbegun if client in self)
 
     def unbegun_copies(self, *, but: Container[ClientId]) -> list[PackedRecord]:
-        """The records of those."""
+        """Return the copies whose takeovers have not begun, except those of the clients in `but`."""
         peek = self._store.peek
         return [
             kept
@@ -85,56 +84,59 @@ class DeadGateways(FailoverComponent):
         ]
 
     def count_unbegun(self, begun: Counter[GatewayName]) -> int:
-        """How many those are, if so many copies of each owner have a takeover."""
+        """Count the takeovers that have not begun. `begun` has the number of running ones for each owner."""
         return sum(
             max(0, min(len(dead.unbegun), self._store.count_of(name) - begun[name]))
             for name, dead in self._gateways.items()
         )
 
     def suspected(self, name: GatewayName) -> bool:
-        """Asks its IKE daemon ahead of the verdict. Returns False if that is under way, or has no purpose."""
+        """Start probing a suspected gateway. Return False if probes already run, or it has no clients to
+        take."""
         if name in self._gateways or not self._may_have_clients_of(name):
             return False
         self._watch(name)
         return True
 
     def failed(self, name: GatewayName) -> None:
-        """The verdict of the mesh."""
+        """Record that membership has declared the gateway dead."""
         self.order_anew()
         if name not in self._gateways:
             self._watch(name)
         self._gateways[name].failed = True
 
     def is_begun(self, name: GatewayName) -> bool:
-        """True once its IKE daemon is known to be silent, too."""
+        """True once the gateway is declared dead and its IKE daemon is silent too."""
         return name in self._gateways and self._gateways[name].begun
 
     def is_vetoed(self, name: GatewayName) -> bool:
-        """True while its IKE daemon is asked, and not known to be silent."""
+        """True while the gateway's IKE daemon is being probed, and takeovers may not begin."""
         return name in self._gateways and not self._gateways[name].begun
 
     def order_anew(self) -> None:
-        """Whoever was before us for some clients may be gone, or have let go of their address."""
+        """Recompute the takeover order, because a nearer replica has failed or a service address has moved.
+        """
         for dead in self._gateways.values():
             dead.unbegun.order_anew()
 
     def forget(self, name: GatewayName) -> None:
-        """It was neither dead nor to be suspected, or is back, or said goodbye."""
+        """Stop tracking a gateway that is alive again, has restarted or has left."""
         self._gateways.pop(name, None)
 
     def forget_all(self) -> None:
-        """None of them is ours to look after any more."""
+        """Stop tracking all gateways."""
         self._gateways.clear()
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> bool:
-        """Its IKE daemon gave a sign of life. Returns False if nobody waits for one."""
+        """Record an answer to a liveness probe. Return False if the gateway is not being tracked."""
         dead = self._gateways.get(name)
         if dead is not None:
             dead.liveness.hear_answer(address, now_ns=now_ns)
         return dead is not None
 
     def tick(self, *, room: int, now_ns: int) -> Iterator[ClientId]:
-        """Asks and judges. Yields clients to begin with, as many as there is room for."""
+        """Send and evaluate probes, and yield the clients whose turn has come, up to `room` for each gateway.
+        """
         for name, dead in tuple(self._gateways.items()):
             if dead.begun:
                 yield from dead.unbegun.take(min(room, _BEGUN_AT_ONCE), now_ns=now_ns)
@@ -161,7 +163,8 @@ class DeadGateways(FailoverComponent):
         return earliest(*[dead.unbegun.next_due_ns() for dead in self._gateways.values()])
 
     def _may_have_clients_of(self, name: GatewayName) -> bool:
-        """True if there are copies, or clients that would bring their records."""
+        """True if this gateway has copies of the gateway's clients, or expects clients with tickets from it.
+        """
         return self._store.has_any_of(name) or self._awaits_clients_of(name)
 
     def _watch(self, name: GatewayName) -> None:
@@ -172,7 +175,7 @@ class DeadGateways(FailoverComponent):
         )
 
     def _addresses_in_records(self, name: GatewayName) -> tuple[IpAddress, ...]:
-        """Where clients reach its IKE daemon, for a gateway that has not told us so in words that we know."""
+        """Return a gateway's IKE addresses from its clients' records, for use if it has announced none."""
         addresses: dict[IpAddress, None] = {}
         for client in self._store.clients_of(name)[:_RECORDS_READ]:
             record = self._store.get(client)
@@ -181,8 +184,9 @@ class DeadGateways(FailoverComponent):
         return tuple(addresses)
 
     def _judge(self, name: GatewayName, dead: _DeadGateway, now_ns: int) -> None:
+        """Veto or begin the takeover of a dead gateway's clients, depending on the liveness probes."""
         if not self._may_have_clients_of(name):
-            # Nothing to take over: not remembered, for there may be many that were never anything but a name.
+            # Nothing to take over. Forget the gateway, because many may be known by name only.
             del self._gateways[name]
             return
         verdict = dead.liveness.verdict(round_trip_ns=self._peers.round_trip_ns(name), now_ns=now_ns)
@@ -198,10 +202,11 @@ class DeadGateways(FailoverComponent):
             dead.unbegun.add(self._store.clients_of(name))
             if dead.unbegun:
                 self._outbox.report("takeover-begun", gateway=name, count=len(dead.unbegun))
-            self._tell_of_unfit(name, Counter(map(IneligibleReason.of, self._store.obstacles_of(name))))
+            self._report_ineligible(name, Counter(map(IneligibleReason.of, self._store.obstacles_of(name))))
 
-    def _tell_of_unfit(self, name: GatewayName, counts: Counter[str]) -> None:
-        """Those that cannot be taken over here are held: another gateway may, or the owner comes back."""
+    def _report_ineligible(self, name: GatewayName, counts: Counter[str]) -> None:
+        """Report the clients that this gateway cannot serve. They are held for another replica or the owner.
+        """
         if counts:
             self._outbox.report(
                 "clients-left-behind", gateway=name, count=counts.total(), detail=summarise(counts)
@@ -209,32 +214,32 @@ class DeadGateways(FailoverComponent):
 
 
 _DROPPED_AT_ONCE = 512
-"""Some 10 ms of work."""
+"""Copies dropped in one tick, about 10 ms of work."""
 
 
 class LeftGateways(FailoverComponent):
-    """Drops the copies of those that are not back within `hold_ns`, as of clients that do not answer."""
+    """Drops the copies of a gateway that has left the mesh and does not return within `hold_ns`."""
 
     def __init__(self, shared: FailoverDependencies, *, is_being_taken: Callable[[ClientId], bool]) -> None:
         super().__init__(shared)
         self._is_being_taken = is_being_taken
         self._timers: Timers[GatewayName] = Timers()
         self._expired: deque[tuple[ClientId, Epoch]] = deque()
-        """Copies that are yet to be dropped."""
+        """Expired copies that have not been dropped yet."""
 
     def left(self, name: GatewayName, *, now_ns: int) -> None:
-        """A gateway says goodbye."""
+        """Start the expiry timer for a gateway's copies."""
         self._timers.set(name, now_ns + self._settings.hold_ns)
 
     def alive(self, name: GatewayName) -> None:
-        """It is back, and asks for its records."""
+        """Cancel the expiry timer. The gateway is back, and will ask for its records."""
         self._timers.cancel(name)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return earliest(now_ns if self._expired else None, self._timers.next_deadline_ns())
 
     def tick(self, *, now_ns: int) -> None:
-        """Drops what is due, some at a time."""
+        """Drop a batch of expired copies, except those that are being taken over."""
         for name in self._timers.pop_due(now_ns):
             clients = self._store.clients_of(name)
             if clients:
@@ -249,26 +254,26 @@ class LeftGateways(FailoverComponent):
                 self._store.drop(client, epoch)
 
 
-_PATIENT_FACTOR = 10
-"""A gateway that is declared dead and yet answers is asked less often."""
+_BACKOFF_FACTOR = 10
+"""Lengthens the probe interval while the IKE daemon answers."""
 
-_AWAY_NS = 1_000_000_000
-"""Who comes to ask so late stood still, or its clock jumped: it cannot say that nobody answered."""
-_HELD_UP_NS = 20_000_000
-"""Who comes to ask so late had too much to do: answers may have come, and wait to be read."""
+_STALLED_NS = 1_000_000_000
+"""A tick this late means that this host stalled or its clock jumped. Missing answers prove nothing then."""
+_DELAYED_NS = 20_000_000
+"""A tick this late means that this host is overloaded. Answers may have arrived and be waiting unread."""
 
 
 class IkeVerdict(Enum):
-    """What is known of a gateway's IKE daemon."""
+    """The result of probing a gateway's IKE daemon."""
 
     ANSWERS = "answers"
     SILENT = "silent"
     UNDECIDED = "undecided"
-    """Asked, and there is still time to answer."""
+    """There is still time for an answer, or no address to probe."""
 
 
 class IkeLiveness:
-    """The questions to one gateway. Begins when the gateway is suspected, ends when it is well or emptied."""
+    """Probes one gateway's IKE daemon, from the suspicion until the gateway recovers or is found silent."""
 
     def __init__(
         self, gateway: GatewayName, addresses: tuple[IpAddress, ...], *, settings: TakeoverSettings
@@ -281,19 +286,19 @@ class IkeLiveness:
         self._due_ns: int | None = None
 
     def tick(self, *, now_ns: int) -> tuple[ProbeIke, ...]:
-        """Asks, if it is time to."""
+        """Return the probes that are due, one for each address."""
         late_ns = now_ns - self._due_ns if self._due_ns is not None else 0
         if late_ns < 0:
             return ()
         # mark: clock-jump-delays-takeover
-        if late_ns >= _AWAY_NS:
-            # As at the beginning: one lost answer is not to decide.
+        if late_ns >= _STALLED_NS:
+            # Start over, so that a single lost answer cannot decide.
             self._first_unanswered_ns = self._answered_ns = None
-        elif late_ns >= _HELD_UP_NS and self._first_unanswered_ns is not None:
+        elif late_ns >= _DELAYED_NS and self._first_unanswered_ns is not None:
             self._first_unanswered_ns += late_ns
         interval_ns = self._settings.ike_probe_interval_ns
         if self._answered_ns is not None and self._first_unanswered_ns is None:
-            interval_ns = min(_PATIENT_FACTOR * interval_ns, self._settings.ike_veto_ns // 3)
+            interval_ns = min(_BACKOFF_FACTOR * interval_ns, self._settings.ike_veto_ns // 3)
         self._due_ns = now_ns + interval_ns
         if self._first_unanswered_ns is None:
             self._first_unanswered_ns = now_ns
@@ -301,17 +306,17 @@ class IkeLiveness:
 
     def hear_answer(self, address: IpAddress, *, now_ns: int) -> None:
         if address not in self._addresses:
-            # Asked by somebody else, who wants to know something else.
+            # This answers a probe that another component sent.
             return
         self._answered_ns = now_ns
         self._first_unanswered_ns = None
 
     def verdict(self, *, round_trip_ns: int, now_ns: int) -> IkeVerdict:
-        """Judges by what was answered and by how long questions stay unanswered."""
+        """Return ANSWERS within `ike_veto_ns` of an answer. After that, SILENT once a probe has timed out."""
         if self._answered_ns is not None and now_ns - self._answered_ns < self._settings.ike_veto_ns:
             return IkeVerdict.ANSWERS
         if not self._addresses:
-            # Nobody was asked: that is no silence.
+            # No probe was sent, so the silence proves nothing.
             return IkeVerdict.UNDECIDED
         asked_ns = self._first_unanswered_ns
         wait_ns = 2 * round_trip_ns + self._settings.ike_probe_wait_ns
@@ -320,7 +325,7 @@ class IkeLiveness:
         return IkeVerdict.UNDECIDED
 
     def next_deadline_ns(self, *, round_trip_ns: int, now_ns: int) -> int:
-        """When to ask, or to judge, next."""
+        """Return when the next probe is due or the verdict can change."""
         deadlines = [now_ns if self._due_ns is None else self._due_ns]
         if self._first_unanswered_ns is not None:
             wait_ns = 2 * round_trip_ns + self._settings.ike_probe_wait_ns

@@ -1,7 +1,8 @@
-"""What IKE daemon and kernel have of a client: the way in, and the way out.
+"""Installs a client's SAs in the IKE daemon and the kernel, and removes them.
 
-`Installs`: first provisionally, as its record has it, with our own address and numbers; for good when it has
-answered. `Removals`: one that is ours no more is deleted, and its owner gets the last numbers of our kernel.
+`Installs` installs a client provisionally, with this gateway's address and sequence numbers, and commits the
+takeover when the client has answered. `Removals` deletes the SAs of a client that this gateway no longer
+owns, and sends their last sequence numbers to the new owner for its replay windows.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _UNTAKEN_MAX = 16
 
 
 class Installs(FailoverComponent):
-    """Has IKE daemon and kernel get clients, and prepares what these are told."""
+    """Builds the effects that install and activate a client, and prepares its redirect."""
 
     def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
@@ -38,10 +39,13 @@ class Installs(FailoverComponent):
         self._ike_port = shared.settings.ike_port
 
     def install(self, case: ClientContext, record: ClientRecord, *, remote: Endpoint) -> bool:
-        """False if the record is of no use here. Nothing is installed yet if the attempt is a quiet one.
+        """Prepare the redirect and install the SAs, unless the attempt defers the installation.
 
         Args:
-            remote: where the client is likely to be.
+            remote: the client's most likely address.
+
+        Returns:
+            False if the record cannot be used on this gateway. The reason is reported as `record-unusable`.
         """
         attempt = case.attempt
         own = self._advertised_addresses.serving(record, remote)
@@ -73,15 +77,19 @@ class Installs(FailoverComponent):
         attempt.prepare(record, redirect)
         case.installed.uninstall()
         if not attempt.is_quiet:
-            self._put_in(case, record, state)
+            self._install_sas(case, record, state)
         return True
 
     def _check_inbound_spis(self, case: ClientContext, state: ClientState) -> None:
-        """Charon draws them from 2^28, each for itself: of some thousand clients, one has that of a client
-        here. The kernel keeps the first SA, which would get the other one's numbers, and be deleted with it.
+        """Check that no other client at the same local address uses one of these inbound SPIs.
+
+        Each charon draws its SPIs independently from 2^28 values, so collisions occur among some thousands of
+        clients. The kernel would keep the existing SA, which would then get the new client's sequence
+        numbers, and be deleted with that client.
 
         Raises:
-            CallerError: it has to go to another gateway, or wait until one of the two is rekeyed.
+            CallerError: on a collision. The client must go to another gateway, or wait until one of the two
+                SAs is rekeyed.
         """
         for child in state.children:
             for client, other in self._contexts.states_with_inbound_spi(child.inbound_spi):
@@ -91,17 +99,18 @@ class Installs(FailoverComponent):
                     )
 
     def commit(self, case: ClientContext, *, now_ns: int) -> None:
-        """A client has answered: owns it under the epoch of the attempt, and has it activated."""
+        """Become the owner of a client that has answered, under the attempt's epoch, and activate its SAs."""
         newest = self._store.take(case.client)
         assert newest is not None
         self._catch_up(case, newest)
         attempt, redirect = case.attempt, case.attempt.redirect
         assert attempt.record is not None
         assert redirect is not None
-        # What was installed counts: an owner that was not dead may have sent a newer record meanwhile.
+        # Own the record that was installed. From a newer one, which an owner that is still alive may have
+        # sent, take only the ceilings and counters.
         record = attempt.record.with_ceilings({key.outbound_spi: key.ceiling for key in newest.keys})
         record = record.with_counters(newest.counters)
-        # Above all that the client was sent: see core/failover/used_message_ids.py.
+        # The IKE daemon continues above every message ID that the redirect used: see used_message_ids.py.
         message_id = redirect.end_message_id
         expected = record.state.ike_sa.message_id_responder
         state = with_endpoints(record.state, local=redirect.local, remote=redirect.remote)
@@ -122,7 +131,7 @@ class Installs(FailoverComponent):
         case.whereabouts.taken_over(record, now_ns)
         self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
         if record.counters != attempt.record.counters:
-            # An owner that was not dead went on receiving after the client was installed here.
+            # The former owner was alive, and received more packets after the SAs were installed here.
             self._outbox.do(CloseWindow(client=case.client, state=state, counters=record.counters))
         self._outbox.do(
             ActivateClient(
@@ -136,8 +145,8 @@ class Installs(FailoverComponent):
         )
 
     def _catch_up(self, case: ClientContext, newest: ClientRecord) -> None:
-        """Installs a client that has answered, if it was called quietly; anew, if it has other CHILD_SAs by
-        now, or is elsewhere."""
+        """Install a client after its response, if that was deferred or its CHILD_SAs or address have changed.
+        """
         attempt, installed = case.attempt, case.installed
         assert attempt.record is not None
         assert attempt.redirect is not None
@@ -148,39 +157,40 @@ class Installs(FailoverComponent):
         state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
         if state != installed.provisional:
             if installed.provisional is not None:
-                # Nothing was sent yet under what is taken away.
+                # These SAs have sent nothing, so their sequence numbers can be used for the new ones.
                 self._outbox.do(
                     RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
                 )
             # mark: late-install-failed
             installed.install_late()
-            self._put_in(case, record, state)
+            self._install_sas(case, record, state)
 
     # mark: late-rekey-applied
     def _rekeyed(self, case: ClientContext, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
-        """The client rekeyed at its owner while we told it to come: its newest record, if that is of use.
+        """Return the record to install for a client that rekeyed with its owner during the redirect.
 
-        An owner that was taken for dead and lives has granted us numbers of the new keys; else they are
-        replaced before anything is sent.
+        That is `newest`, unless the IKE_SA has changed too, or a switchover lacks lanes for the new keys. An
+        owner that was wrongly declared dead has normally granted such lanes. A key without a lane is replaced
+        before anything is sent.
         """
         attempt = case.attempt
         ranges = self._numbers.free_ranges(newest)
         lacks_numbers = attempt.consented and len(ranges) < len(newest.keys)
         if lacks_numbers or newest.state.ike_sa.spis != record.state.ike_sa.spis:
-            # What is not closed: see core/failover/handovers.py.
+            # This race remains open: see handovers.py.
             self._outbox.report("handover-out-of-step", client=case.client, gateway=attempt.owner)
             return record
         self._outbox.report("handover-caught-up", client=case.client, gateway=attempt.owner)
         attempt.use_numbers(ranges)
         return newest
 
-    def _put_in(self, case: ClientContext, record: ClientRecord, state: ClientState) -> None:
-        """`state` is the record's, with our own address."""
+    def _install_sas(self, case: ClientContext, record: ClientRecord, state: ClientState) -> None:
+        """Emit `InstallClient`. `state` is the record's state with the endpoints to use on this gateway."""
         attempt, numbers = case.attempt, []
         for child in state.children:
             counters = record.counters_of(child.outbound_spi)
             mine = attempt.ranges.get(child.outbound_spi)
-            # Without numbers of ours, the kernel stops where others' begin.
+            # Without a lane, both the counter and the packet limit are the ceiling, so the SA cannot send.
             ceiling = record.ceiling_of(child.outbound_spi)
             numbers.append(
                 OutboundNumbers(
@@ -207,40 +217,44 @@ class Installs(FailoverComponent):
 
 
 def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...] | None:
-    """Those that the client may expect; None if nothing special is known."""
+    """Return the message IDs to try in a redirect, or None to use the default search.
+
+    Args:
+        is_living: True in a switchover, where the owner is alive and the record is current.
+    """
     known = record.state.ike_sa.message_id_initiator
     first = record.first_untaken
     if first is None or first.spis != record.state.ike_sa.spis or first.message_id >= known:
-        # Of a living owner the next one, or one more if it asked the client meanwhile.
+        # In a switchover: the next ID, or the one after it if the owner has sent a request meanwhile.
         return (known, known + 1) if is_living else None
-    # Left out for us by a living owner; or the client slept when its owner called it.
+    # The owner has reserved these IDs for a switchover, or the client has missed the owner's redirect.
     untaken = range(first.message_id, min(known, first.message_id + _UNTAKEN_MAX))
     return tuple(untaken) if is_living else (*untaken, known, known + 1)
 
 
 class Removals(FailoverComponent):
-    """Clients that are being taken out, since another gateway owns them or may take them."""
+    """Removes the SAs of clients that were yielded or released, and forwards their last counters."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._count = 0
 
     def __len__(self) -> int:
-        """Those whose owner is known."""
+        """The number of removals in progress whose new owner is known."""
         return self._count
 
     def take_out(self, case: ClientContext, record: ClientRecord, successor: Rival) -> None:
-        """Deletes what kernel and IKE daemon have of a client, as our last record has it."""
+        """Delete the SAs of `record`, this gateway's last version. `successor` will get their counters."""
         self._await_numbers(case, successor)
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
 
     def release(self, record: ClientRecord) -> None:
-        """The same of one that whoever has a copy may take."""
+        """Delete the SAs of a client that is released to its replicas. Its next owner is not known yet."""
         self._outbox.do(RemoveClient(client=record.client, epoch=record.epoch, state=record.state))
         self._contexts.open(record.client).installed.release(record)
 
     def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
-        """The client was taken out, or could not be: its owner learns the last numbers, if there are any."""
+        """Handle a finished or failed removal: send any counters to the new owner, or keep them for it."""
         installed = self._contexts.open(client).installed
         if installed.successor is not None:
             self._close_windows(client, installed.successor, counters)
@@ -248,14 +262,14 @@ class Removals(FailoverComponent):
         installed.removed(counters)
 
     def succeeded(self, client: ClientId, owner: Rival) -> None:
-        """A client that may have been ours has another owner."""
+        """Send a released client's last counters to its new owner, now or when the removal has finished."""
         case = self._contexts.get(client)
         if case is None or (released := case.installed.take_released()) is None:
             return
         self._contexts.note_changed(case)
         # mark: owner-told-of-release
         if owner.epoch < released.epoch:
-            # We had taken the client from it, and nobody else is left to say so.
+            # This gateway had taken the client from that owner, and no other gateway can tell it so.
             next_id = released.next_message_id
             self._notices.tell_owner(owner.gateway, client, owner.epoch, OfferOutcome.GAVE_UP, next_id)
         if released.counters is None:

@@ -1,4 +1,4 @@
-"""The records that this gateway keeps for others, and what others say of who owns a client."""
+"""The replica's side: stores other gateways' records, and handles ownership announcements."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 
 class KeptRecords(FailoverComponent):
-    """Stores and drops records; the highest epoch wins, and whoever believes otherwise is told."""
+    """Stores and drops copies. The highest epoch wins, and the sender of a stale record is corrected."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class KeptRecords(FailoverComponent):
         self._connections = connections
 
     def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
-        """Keeps what an owner puts here, and acknowledges it."""
+        """Store and acknowledge an owner's records. A record of a client that is owned here is a conflict."""
         kept, stale = [], []
         refused = 0
         for copy in message.copies:
@@ -59,7 +59,7 @@ class KeptRecords(FailoverComponent):
                 refused += 1
                 continue
             if self._me not in record.replicas:
-                # It waited for an earlier boot of ours, and so did the lanes with it (rule R2).
+                # The copy and its lanes were meant for an earlier instance of this gateway (rule R2).
                 continue
             case = self._contexts.ours(record.client)
             if case is not None:
@@ -76,12 +76,15 @@ class KeptRecords(FailoverComponent):
                 continue
             kept.append(RecordVersion.of(record))
         if refused:
-            # One line, however many: what others send must not fill a disk.
+            # One event for the whole message, so that another gateway cannot fill the log.
             self._outbox.report("record-refused", gateway=sender.gateway, count=refused)
         self._answer(sender, kept, stale)
 
     def hear_amendments(self, sender: GatewayInstance, message: AmendRecords) -> None:
-        """News of records that are here. Those that are not, or not so new, come again whole."""
+        """Apply incremental updates to stored copies.
+
+        An update to a missing or outdated copy is not acknowledged, so the owner sends the whole record.
+        """
         kept, stale = [], []
         for amended in message.amendments:
             if amended.epoch.boot != sender.boot:
@@ -94,7 +97,7 @@ class KeptRecords(FailoverComponent):
         self._answer(sender, kept, stale)
 
     def hear_counters(self, sender: GatewayInstance, message: UpdateCounters) -> None:
-        """Sequence numbers of clients whose records are here."""
+        """Update the sequence numbers of stored copies, and acknowledge the message."""
         stale = [
             Ownership.of(newer)
             for update in message.updates
@@ -106,44 +109,48 @@ class KeptRecords(FailoverComponent):
     def _answer(
         self, sender: GatewayInstance, kept: Sequence[RecordVersion], stale: Sequence[Ownership]
     ) -> None:
-        """An owner hears what is kept here, and which of its clients are somebody else's."""
+        """Acknowledge the stored versions, and tell the sender which of its clients have another owner."""
         if kept:
             self._outbox.send(sender.gateway, AcknowledgeRecords(versions=tuple(kept)))
         if stale:
             self._outbox.send(sender.gateway, AnnounceOwnership(ownerships=tuple(stale)))
 
     def hear_drop(self, sender: GatewayInstance, message: DropRecords, *, now_ns: int) -> None:
-        """The owner has the record elsewhere, or the client is gone."""
+        """Drop copies at their owner's request: it has chosen other replicas, or the clients are gone."""
         for version in message.versions:
             record = self._store.peek(version.client)
             if record is None or record.owner != sender.gateway:
                 continue
-            # A newer version was put here since, and the drop was late.
+            # Ignore a delayed drop if a newer version has arrived since.
             if record.version <= (version.epoch, version.sequence):
                 self._takeovers.drop_copy(version.client, version.epoch, by=sender.gateway, now_ns=now_ns)
         self._outbox.send(sender.gateway, AcknowledgeDrops(versions=message.versions))
 
     def drop_all(self, *, now_ns: int) -> None:
-        """Others' clients are not ours to take any more."""
+        """Drop all copies and abort their takeovers."""
         for client in self._store.clients():
             kept = self._store.peek(client)
             assert kept is not None
             self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
 
     def hear_announcement(self, sender: GatewayInstance, message: AnnounceOwnership, *, now_ns: int) -> None:
-        """Somebody owns a client, by its own word or by a replica's."""
-        obeyed = [ownership for ownership in message.ownerships if self._obey(sender, ownership, now_ns)]
+        """Handle announcements from owners or their replicas, and acknowledge the accepted ones."""
+        obeyed = [ownership for ownership in message.ownerships if self._apply_announcement(sender, ownership, now_ns)]
         if obeyed:
             self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
 
     def _keep(self, sender: GatewayInstance, copy: RecordCopy, now_ns: int) -> Ownership | None:
-        """Returns who owns the client, if that is somebody with a higher epoch, or whom it obeyed later."""
+        """Store a copy and return None, or return the ownership that makes the copy stale.
+
+        Another ownership wins if the client confirmed its redirect later, or else if its epoch is higher.
+        """
         record = copy.record
         known = self._store.peek(record.client)
         known_owner = known.owner if known is not None else sender.gateway
         latest = self._store.get(record.client) if known_owner != sender.gateway else None
         if latest is not None and obeyed_later(latest.obeyed, record.obeyed):
-            # The sender has yet to hear of it, and may drop the record when its client falls silent.
+            # Keep the later owner's copy. The sender does not know that the client has moved, and may drop
+            # its record when the client stops answering.
             return Ownership.of(latest)
         newer = self._store.put(copy)
         if newer is not None and newer.epoch > record.epoch:
@@ -153,14 +160,14 @@ class KeptRecords(FailoverComponent):
         self._takeovers.superseded(record.client, record.epoch, by=record.owner, now_ns=now_ns)
         self._connections.kept(record, known=known, now_ns=now_ns)
         if known_owner != sender.gateway and self._peers.is_live(known_owner):
-            # It may not be among those whom the new owner knows to tell.
+            # The new owner may not know of the previous one, so notify that one from here.
             self._outbox.send(known_owner, AnnounceOwnership(ownerships=(Ownership.of(record),)))
         return None
 
-    def _obey(self, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
-        """True if the sender owns the client, for all that we know now."""
+    def _apply_announcement(self, sender: GatewayInstance, ownership: Ownership, now_ns: int) -> bool:
+        """Act on one ownership announcement. Return True if the sender is accepted as the client's owner."""
         if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
-            # Nobody whom we could tell, or yield to.
+            # The named owner is unknown, so this gateway can neither answer it nor yield to it.
             return False
         case = self._contexts.ours(ownership.client)
         if case is not None and not self._yields(case, sender, ownership, now_ns):
@@ -172,27 +179,28 @@ class KeptRecords(FailoverComponent):
         record = self._store.peek(ownership.client)
         if ownership.owner != sender.gateway:
             if record is not None and record.epoch < ownership.epoch:
-                # It may not know of our copy, and tells us itself when it does.
-                self._tell_of_owner(ownership.owner, record)
+                # Keep the copy on a third party's report. Prompt the owner, which may not know of this copy,
+                # to announce itself.
+                self._announce_stored_owner(ownership.owner, record)
             return False
         self._succeeded(ownership.client, Rival(ownership.owner, ownership.epoch))
         if record is not None and record.epoch > ownership.epoch:
-            # Of an earlier boot of the owner's, perhaps, that it did not hear of.
-            self._tell_of_owner(sender.gateway, record)
+            # The copy is newer, perhaps from an earlier instance of the sender. Correct the sender.
+            self._announce_stored_owner(sender.gateway, record)
             return False
         if record is not None and record.epoch < ownership.epoch:
             # mark: superseded-copy-dropped
             self._takeovers.drop_copy(ownership.client, ownership.epoch, by=ownership.owner, now_ns=now_ns)
         return True
 
-    def _tell_of_owner(self, to: GatewayName, record: PackedRecord) -> None:
-        """Somebody believes that a client is another gateway's than our copy says."""
+    def _announce_stored_owner(self, to: GatewayName, record: PackedRecord) -> None:
+        """Announce the owner and epoch of a stored copy to a gateway that believes otherwise."""
         self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
 
     def _yields(
         self, case: ClientContext, sender: GatewayInstance, ownership: Ownership, now_ns: int
     ) -> bool:
-        """True if a client of ours was given up to whom a gateway names as its owner."""
+        """Handle an announcement about an owned client. Return True if this gateway gave the client up."""
         rival = Rival(
             ownership.owner,
             ownership.epoch,
@@ -201,26 +209,26 @@ class KeptRecords(FailoverComponent):
             is_same=self._connections.is_same(case, ownership),
         )
         if ownership.owner == self._me.gateway:
-            # A replica knows what an earlier boot of ours owned.
+            # A replica reports an epoch of this gateway, perhaps of an earlier instance. Stay above it.
             if case.record.epoch < ownership.epoch:
                 self._conflicts.overtake(case, rival, now_ns=now_ns)
             return False
         if (
             ownership.connection is not None
             and not rival.is_same
-            # The peer has both.
+            # The peer may be using both connections.
             # mark: site-connections-both-kept
             and self._connections.may_both_live(case, ownership.connection.client)
         ):
             return False
         if case.record.epoch > ownership.epoch:
-            # A replica may tell of it before the owner does.
+            # The announcement is stale. Correct the named owner, and the replica that may have relayed it.
             for name in dict.fromkeys((ownership.owner, sender.gateway)):
                 self._announcer.tell(name, ownership.client)
             return False
         return self._conflicts.meet(case, rival, now_ns=now_ns)
 
     def _succeeded(self, client: ClientId, owner: Rival) -> None:
-        """Somebody says that it owns a client, which may have been ours."""
+        """Record a client's new owner, in case this gateway has released that client."""
         self._replicator.succeeded(client, owner.gateway)
         self._removals.succeeded(client, owner)

@@ -49,7 +49,7 @@ class LateRekeys(FailoverComponent):
         self._deadlines.on(Due.LATE_REKEY, self._send)
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
-        """Starts a probe if a record of a lower epoch has a successor of an owned client's IKE_SA."""
+        """Start a probe if a record with a lower epoch has a successor of an owned client's IKE_SA."""
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
         if not _has_unknown_successor(case.record.state, record.state):
             return
@@ -77,12 +77,12 @@ class LateRekeys(FailoverComponent):
             self._send(case, now_ns)
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
-        """Sends the probe that was waiting for the path test to this IKE_SA's client, if there is one."""
+        """Send the probe on this IKE_SA, if one was waiting for the path to the client to open."""
         if (case := self._contexts.ours(self._clients.get(spis))) is not None:
             self._send(case, now_ns)
 
     def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
-        """Reinstalls a client if the message is its answer to a probe."""
+        """Reinstall a client if the message is its response to a probe."""
         case = self._contexts.ours(self._clients.get(spis))
         if case is None or not self._probes[case.client].redirect.hear(data):
             return
@@ -113,10 +113,10 @@ class LateRekeys(FailoverComponent):
         return probe
 
     def _reinstall(self, case: ClientContext, probe: _Probe, now_ns: int) -> None:
-        """Takes the client over from ourselves, with the former owner's SAs.
+        """Release an owned client, and take it over again with the former owner's SAs.
 
-        Giving up ownership burns our lanes, so the CHILD_SAs are rekeyed before any ESP is sent. As in a
-        planned move there is no claim: the former owner would refuse it.
+        Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
+        sent. As in a switchover there is no claim: the former owner would refuse it.
         """
         redirect = probe.redirect
         self._outbox.report(
@@ -137,12 +137,12 @@ class LateRekeys(FailoverComponent):
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:
-    """True if both states are of one connection, and we never had the current IKE_SA of `theirs`."""
+    """True if both states are of one connection, and `ours` never had the current IKE_SA of `theirs`."""
     return theirs.shares_ike_sa(ours) and all(each.spis != theirs.ike_sa.spis for each in ours.ike_sas)
 
 
 def _with_sas_of(ours: ClientRecord, probe: _Probe) -> ClientRecord:
-    """Our record with the SAs of the former owner, and the highest ceilings and counters of the two."""
+    """Return this gateway's record with the former owner's SAs, and the higher ceilings and counters."""
     theirs, redirect = probe.record, probe.redirect
     state = with_endpoints(theirs.state, local=redirect.local, remote=redirect.remote).with_message_ids(
         initiator=redirect.next_message_id, responder=theirs.state.ike_sa.message_id_responder

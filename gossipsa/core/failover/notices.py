@@ -1,4 +1,4 @@
-"""What takers and holders have to say of single clients: gathered during a run, and sent many a message."""
+"""Collects per-client mesh messages during a run of the core, and sends them in batches."""
 
 from __future__ import annotations
 
@@ -20,57 +20,61 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 
 
 class Notices:
-    """Claims, their ends, and what owners are told of their clients."""
+    """Pending claims, ends of claims, outcomes for owners, and final sequence numbers."""
 
     def __init__(self, *, peers: Members, outbox: Outbox) -> None:
         self._peers = peers
         self._outbox = outbox
         self._claims: dict[tuple[GatewayName, GatewayName], list[ClientClaim]] = {}
-        """By holder, and by the owner that is thought dead."""
+        """Keyed by recipient, and by the owner that is believed dead."""
         self._ended: dict[GatewayName, list[RecordVersion]] = {}
         self._answers: dict[GatewayName, list[OfferAnswer]] = {}
         self._last_numbers: dict[GatewayName, list[CounterUpdate]] = {}
 
     def claim(self, to: GatewayName, claim: ClientClaim, *, owner: GatewayName) -> None:
-        """Asks a holder for a client of `owner`."""
+        """Ask the replica `to` for consent to take over a client of `owner`."""
         self._claims.setdefault((to, owner), []).append(claim)
 
     def end_claim(self, to: GatewayName, client: ClientId, epoch: Epoch) -> None:
-        """Lets a holder know that the client did not answer us: the next one may try."""
+        """Tell a replica that this gateway's takeover has failed, so that the next replica can try."""
         self._ended.setdefault(to, []).append(RecordVersion(client=client, epoch=epoch, sequence=0))
 
     def tell_owner(
         self, to: GatewayName, client: ClientId, epoch: Epoch, outcome: OfferOutcome, next_message_id: int = 0
     ) -> None:
-        """What became of its client. `epoch` is the owner's."""
+        """Report the outcome of an offer or a takeover to the client's owner. `epoch` is the owner's epoch.
+        """
         answer = OfferAnswer(client=client, epoch=epoch, outcome=outcome, next_message_id=next_message_id)
         self._answers.setdefault(to, []).append(answer)
 
     def close_windows(self, owner: GatewayName, update: CounterUpdate) -> None:
-        """What our kernel received last of its client."""
+        """Send the owner the local kernel's last counters, so that it can advance its replay windows."""
         self._last_numbers.setdefault(owner, []).append(update)
 
     def tell_of_call(self, case: ClientContext, owner: GatewayName, outcome: OfferOutcome) -> None:
-        """The same of a takeover, with the message ID that the client expects after our call."""
+        """Report a takeover's outcome to the owner, with the message ID that follows the redirect."""
         attempt = case.attempt
         next_message_id = attempt.redirect.next_message_id if attempt.redirect is not None else 0
         self.tell_owner(owner, case.client, attempt.base, outcome, next_message_id)
 
     def leave_called_to(self, case: ClientContext, owner: GatewayName) -> None:
-        """The client of a takeover may have obeyed us, unheard: its owner finds out, and calls it back."""
+        """Ask the owner to reclaim a client whose takeover was aborted after a redirect was sent.
+
+        The client may have followed the redirect although no response arrived.
+        """
         if case.attempt.told and not case.attempt.consented:
             self.tell_of_call(case, owner, OfferOutcome.GAVE_UP)
 
     def leave_to(
         self, record: ClientRecord, owner: GatewayName, connection: RecordVersion | None = None
     ) -> None:
-        """A client that we owned is another gateway's, which calls it if it does not hear it.
+        """Tell `owner` that this gateway gave up a client. `owner` reclaims the client if it stays silent.
 
         Args:
-            connection: the other gateway's record, if that is under another id.
+            connection: the other gateway's record, if it has another client ID.
         """
         known = connection or record
-        # On the IKE_SA of another connection we have sent it nothing.
+        # This gateway has sent no requests on another connection's IKE_SA.
         next_message_id = 0 if connection is not None else record.state.ike_sa.message_id_initiator
         untaken = record.first_untaken
         if connection is None and untaken is not None and untaken.spis == record.state.ike_sa.spis:
@@ -79,10 +83,10 @@ class Notices:
         self.tell_owner(owner, known.client, known.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
     def remind_restarted_owner(self, record: ClientRecord) -> bool:
-        """An owner that is not the boot that owns the client may not know of it, and gets the record at once.
+        """Return the record to its owner if the owner has restarted, and so may not know the client.
 
         Returns:
-            False if it is that boot.
+            False, and sends nothing, if the instance that owns the record is still the current one.
         """
         owner = self._peers.holder(record.owner)
         if owner is not None and owner.boot == record.epoch.boot:
@@ -91,7 +95,7 @@ class Notices:
         return True
 
     def send(self) -> None:
-        """Hands over all that was gathered."""
+        """Put all collected messages into the outbox."""
         for (to, owner), claims in self._claims.items():
             for part in in_parts(claims):
                 self._outbox.send(to, Claim(owner=owner, claims=part))

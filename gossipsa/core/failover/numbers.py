@@ -1,18 +1,20 @@
-"""Sequence numbers: whose they are after a takeover, how owners go on, and the rekeys that end it.
+"""ESP sequence numbers after a takeover: choosing them, extending them, and the rekey that replaces them.
 
-`TakerNumbers`: nobody else uses the epoch and the numbers of a taker, whoever takes the client besides. They
-lie above all that anybody may have sent, as a client drops lower ones as replays. What another holder claimed
-counts only until it ends its claim: the client did not answer it, and it sent nothing. So holders that try a
-client in turns, for as long as it sleeps, use the same numbers again and again.
+ipsec/lanes.py defines lanes, and docs/internals/failover.md explains why the numbers stay unique.
 
-`RaisedCeilings`: rule R3 at an owner, a number may be used only once every replica knows the ceiling above
-it. A kernel's packet limit keeps an outbound SA below its ceiling. To go on, the ceiling is raised in the
-record first, and the kernel is told when the replicas have acknowledged it.
+`TakerNumbers` chooses a standby's epoch and sequence numbers. They are unique to this instance even if
+another gateway takes the same client over. The numbers lie above all that may have been sent, because the
+client drops lower ones as replays. Another replica's claim counts only until that replica ends it, which
+means that it sent nothing. So replicas that take turns at a sleeping client do not use up their lanes.
 
-`PacedRekeys`: those of the CHILD_SAs of clients that were taken over, one after the other (rule R8). A rekey
-gives a fresh number space with all lanes at the new owner, ends what an attacker could replay, and makes IVs
-disjoint whatever the cipher's implementation does with them. It is due as well when a replica is left without
-lanes, which could not take the client over.
+`RaisedCeilings` applies rule R3 at the owner: a number may be used only once every replica knows a ceiling
+above it. The kernel's packet limit keeps an outbound SA within its ceiling. To continue, the owner first
+raises the ceiling in the record, and updates the kernel when the replicas have acknowledged it.
+
+`PacedRekeys` rekeys the CHILD_SAs after a takeover, one client at a time (rule R8). A rekey gives the new
+owner a fresh number space with all lanes, ends the period in which old packets can be replayed, and keeps IVs
+distinct however the cipher's implementation derives them. A rekey is also due when no lanes are left for a
+replica.
 
 A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
 gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
@@ -38,32 +40,33 @@ from gossipsa.ipsec.security_association import ends_of
 
 
 class TakerNumbers(FailoverComponent):
-    """Chooses them from the lanes that the owner granted us."""
+    """Chooses a takeover's epoch, and its sequence numbers from the lanes that this instance was granted."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
 
     def claim_granted(self, claim: ClientClaim, record: ClientRecord) -> None:
-        """Another holder may take a client, and send up to the ceilings that it names.
+        """Record that another replica may take the client over, and send up to the claim's ceilings.
 
         Args:
-            record: our copy, before its ceilings are raised to those.
+            record: the local copy, before its ceilings are raised to those of the claim.
         """
         case = self._contexts.open(claim.client)
         claims = case.claims
-        if claims is None or not _explain(claims, record):
+        if claims is None or not _claims_explain_ceilings(claims, record):
             claims = case.begin_claims(record)
         claims.add(claim.epoch, {entry.outbound_spi: entry.ceiling for entry in claim.ceilings})
 
     def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
-        """The client did not answer the claimer, which sent it nothing."""
+        """Stop counting a claim's ceilings. The client did not answer, so the claimant sent no ESP."""
         case = self._contexts.get(client)
         if case is not None and case.claims is not None:
             case.claims.end(epoch)
 
     def choose(self, attempt: Attempt, record: ClientRecord) -> bool:
-        """An epoch, and sequence numbers; False if a key has none."""
+        """Give the attempt a new epoch and its sequence numbers. Return False if some key has no usable lane.
+        """
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
@@ -73,9 +76,10 @@ class TakerNumbers(FailoverComponent):
         return True
 
     def suffice(self, attempt: Attempt, record: ClientRecord) -> bool:
-        """True if there are numbers for every key, or new keys come before anything is sent.
+        """Return False if a switchover lacks sequence numbers for some key.
 
-        A client may rekey while it is in the queue. With its owner's consent others are chosen then.
+        The client may have rekeyed while it was queued, so the numbers are chosen again if its keys have
+        changed. A failover always proceeds: it replaces a key without numbers before it sends anything.
         """
         if not attempt.consented:
             return True
@@ -84,15 +88,18 @@ class TakerNumbers(FailoverComponent):
         return len(attempt.ranges) == len(record.keys)
 
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
-        """Numbers in our lanes, above all that anybody sent, by outbound SPI. Some keys may have none."""
+        """Return this instance's first range above all numbers that may have been sent, by outbound SPI.
+
+        Keys without a usable lane are left out.
+        """
         ranges = {}
         case = self._contexts.get(record.client)
-        if case is not None and case.claims is not None and not _explain(case.claims, record):
+        if case is not None and case.claims is not None and not _claims_explain_ceilings(case.claims, record):
             case.forget_claims()
         claims = case.claims if case is not None else None
         for key in record.keys:
             counters = record.counters_of(key.outbound_spi)
-            ceiling = key.ceiling if claims is None else _ceiling_by(claims, key.outbound_spi)
+            ceiling = key.ceiling if claims is None else _effective_ceiling(claims, key.outbound_spi)
             above = max(ceiling, counters.sent if counters else 0)
             book = self._ledger.book((record.client, key.outbound_spi, key.creator))
             numbers = book.first_range(above)
@@ -101,25 +108,26 @@ class TakerNumbers(FailoverComponent):
         return ranges
 
 
-def _explain(claims: OthersClaims, record: ClientRecord) -> bool:
-    """False if the record has ceilings that come from no claim."""
+def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord) -> bool:
+    """True if `claims` still applies: the epoch is the same, and only claims have raised the ceilings."""
     return claims.epoch == record.epoch and all(
         key.ceiling <= max(claims.known.get(key.outbound_spi, 0), claims.raised.get(key.outbound_spi, 0))
         for key in record.keys
     )
 
 
-def _ceiling_by(claims: OthersClaims, outbound_spi: int) -> int:
-    """The highest number that may have been sent."""
+def _effective_ceiling(claims: OthersClaims, outbound_spi: int) -> int:
+    """Return the highest number that may have been sent, disregarding claims that have ended."""
     claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in claims.open.values())
     return max(claims.known.get(outbound_spi, 0), *claimed, 0)
 
 
 _RAISE_WAIT_NS = 1_000_000_000
+"""How long to wait for the replicas to acknowledge a raised ceiling."""
 
 
 class RaisedCeilings(FailoverComponent):
-    """Outbound SAs of owned clients whose higher ceilings are on their way to the replicas."""
+    """Moves an owned client's outbound SA to a higher range, after announcing that to the replicas."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -127,7 +135,10 @@ class RaisedCeilings(FailoverComponent):
         self._deadlines.on(Due.CEILING, self.use_known)
 
     def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
-        """The kernel comes near its limit, or has stopped there: a new key is the way out."""
+        """Request a rekey of an SA that is near or at its packet limit.
+
+        An SA that sends in a lane and has not stopped yet also moves to the next range.
+        """
         case = self._owner_of(event.outbound_spi, event.destination)
         if case is None:
             return
@@ -139,19 +150,19 @@ class RaisedCeilings(FailoverComponent):
             self._go_above(case, event.outbound_spi, ceiling, now_ns)
 
     def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
-        """Above all numbers that the target of a planned move may have used: a range in its first lanes."""
+        """Move all keys above the numbers that a switchover's target may have used in its first range."""
         record = case.record
         for key in record.keys:
             above = max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS
             # mark: lane-exhausted-on-return
             if not self._go_above(case, key.outbound_spi, above, now_ns):
-                # The client may not take lower numbers any more: only a new key has numbers for us.
+                # The client may drop lower numbers as replays now, so only a new key helps.
                 self._outbox.do(
                     RekeyChild(client=record.client, state=record.state, outbound_spi=key.outbound_spi)
                 )
 
     def use_known(self, case: ClientContext, now_ns: int) -> None:
-        """Uses raised ceilings that every replica knows; one that does not answer is not awaited for ever."""
+        """Give the kernel the new ranges once all replicas have acknowledged them or timed out (rule J2)."""
         raising = case.installed.raising
         if not raising:
             return
@@ -166,8 +177,10 @@ class RaisedCeilings(FailoverComponent):
             self._deadlines.cancel(Due.CEILING, case)
 
     def _go_above(self, case: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
-        """Lets an outbound SA go on in lanes of ours above a number, once every replica knows (rule J2);
-        False if there are none."""
+        """Raise a key's ceiling to the end of this instance's first range above `above`.
+
+        `use_known` later gives the range to the kernel. Return False if there is no such range.
+        """
         record, raising = case.record, case.installed.raising or {}
         if outbound_spi in raising:
             return True
@@ -214,23 +227,25 @@ class RaisedCeilings(FailoverComponent):
         return None
 
 
-_QUESTIONS_NS = 60_000_000_000
-"""So long clients have to repeat what they asked their former gateway: only that IKE_SA has the answer."""
+_IKE_REKEY_DELAY_NS = 60_000_000_000
+"""Delay before an IKE_SA from a ticket is rekeyed. The client may still retransmit a request that it sent to
+its former gateway, and that can be answered only on the old IKE_SA."""
 REKEY_REQUESTS_MAX = 3
-"""For one key. A request can be lost, so one is not enough."""
+"""Rekey requests for one key. A request can be lost, so one is not enough."""
 REKEY_OVERDUE_NS = 60_000_000_000
 
 
 class PacedRekeys(FailoverComponent):
-    """Clients whose SAs are due for a rekey, in the order in which they were taken over."""
+    """Requests rekeys for one client at a time, in the order in which the clients were scheduled."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._waiting: dict[ClientId, int] = {}
-        """When each is due, the first one first."""
+        """When each client's rekey is due, earliest first."""
         self._next_ns = 0
         self._requested: deque[tuple[int, ClientId, int]] = deque()
-        """First requests, the oldest first: when each is overdue, its client, and the key's outbound SPI."""
+        """For each key's first request, oldest first: when it is overdue, the client, and the outbound SPI.
+        """
         self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
@@ -238,9 +253,10 @@ class PacedRekeys(FailoverComponent):
             self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
 
     def replace_keys(self, case: ClientContext, *, now_ns: int) -> None:
-        """The IKE daemon has a client from its record, and is to replace the keys that others had.
+        """Rekey the CHILD_SAs whose keys other gateways had, once the IKE daemon has the client.
 
-        One before it may have died over that. Keys without which nothing can be sent come first.
+        Requests are counted from zero again, because an earlier IKE daemon may have died during the rekey.
+        Keys that block outbound traffic are rekeyed at once, and the others are scheduled.
         """
         case.installed.count_rekey_requests({})
         for outbound_spi in sorted(case.installed.unusable):
@@ -251,11 +267,11 @@ class PacedRekeys(FailoverComponent):
             self.schedule(case.client, now_ns=now_ns)
 
     def cancel(self, client: ClientId) -> None:
-        """Nothing is to be asked of the client now."""
+        """Cancel the client's scheduled rekey."""
         self._waiting.pop(client, None)
 
     def tick(self, *, now_ns: int) -> None:
-        """Asks for the rekeys of at most one client."""
+        """Report overdue rekeys, and request the rekeys of at most one client."""
         self._report_overdue(now_ns)
         if not self._waiting:
             return
@@ -268,8 +284,8 @@ class PacedRekeys(FailoverComponent):
         if case is None:
             return
         self._request(case, now_ns)
-        if _has_old_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
-            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
+        if _has_ticket_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _IKE_REKEY_DELAY_NS)
 
     def next_deadline_ns(self) -> int | None:
         return earliest(
@@ -309,16 +325,19 @@ class PacedRekeys(FailoverComponent):
                 self._outbox.report("rekey-overdue", client=client, detail=detail)
 
     def _replace_ike_sa(self, case: ClientContext, now_ns: int) -> None:
-        if not _has_old_ike_sa(case):
+        if not _has_ticket_ike_sa(case):
             return
         if case.has_question:
-            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _QUESTIONS_NS)
+            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _IKE_REKEY_DELAY_NS)
         else:
             self._outbox.do(RekeyIkeSa(client=case.client, state=case.record.state))
 
 
-def _has_old_ike_sa(case: ClientContext) -> bool:
-    """True for the one that a client had when it came by its ticket: that has passed in the open, and others
-    can open it."""
+def _has_ticket_ike_sa(case: ClientContext) -> bool:
+    """True if the client still uses the IKE_SA from its ticket.
+
+    That IKE_SA must be replaced: the ticket has crossed the public network, and other gateways can decrypt
+    it.
+    """
     taken = case.whereabouts.taken
     return taken is not None and taken.is_brought and taken.state.ike_sa.spis == case.ike_sa.spis

@@ -1,4 +1,4 @@
-"""The clients that this gateway serves, as its IKE daemon and its kernel tell of them."""
+"""The owner's side: keeps the records of owned clients in step with the IKE daemon and the kernel."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
-_FINDING_NS = 2_000_000_000
-"""What the IKE daemon tells sooner after a client was adopted may have happened before."""
+_ADOPTION_GRACE_NS = 2_000_000_000
+"""Changes that the IKE daemon reports this soon after an adoption may have happened before it."""
 
 
 class OwnClients(FailoverComponent):
-    """Makes records of them, and keeps those up to date.
+    """Creates, updates and deletes the records of the clients that this gateway serves.
 
     Args:
-        leased: hears of a client that our IKE daemon has given virtual addresses.
+        leased: called with the record of a new client, and again when its virtual IPs change.
     """
 
     def __init__(
@@ -42,7 +42,8 @@ class OwnClients(FailoverComponent):
         self._connections = connections
         self._leased = leased
         self.has_seen_ike_daemon = False
-        """True if one has been up since our own start: another one lacks its clients."""
+        """True once an IKE daemon has been up during this instance. A later one starts without the clients.
+        """
 
     def changed(
         self, client: ClientId, state: ClientState, *, home: GatewayName | None = None, now_ns: int
@@ -57,21 +58,22 @@ class OwnClients(FailoverComponent):
         case = self._contexts.ours(client)
         if case is None:
             if client in self._store or self._contexts.is_leaving(client):
-                # Put into our IKE daemon by a takeover that the client has not answered, or not yet gone.
+                # The SAs belong to an uncommitted takeover, or to a former client that is being removed.
                 return
             self._connected(client, state, home, now_ns)
             return
         if home is not None:
             self._replicator.restore_home(client, home)
         before = case.record
-        is_found = case.installed.found_ns is not None and now_ns - case.installed.found_ns < _FINDING_NS
+        is_found = case.installed.found_ns is not None and now_ns - case.installed.found_ns < _ADOPTION_GRACE_NS
         if self._replicator.change(client, state, is_found=is_found) is None:
             return
         if has_spoken(before.state, state):
             self._conflicts.hear(case, now_ns=now_ns)
             self._connections.spoke(case, now_ns=now_ns)
         elif before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator:
-            # Nobody has asked it for that: it has just connected, and charon tells of its IKE_SA first.
+            # The gateway has sent no request, so the client created this CHILD_SA: it has just connected, and
+            # charon reported the IKE_SA first.
             self._conflicts.hear(case, now_ns=now_ns)
         if case.installed.unusable and _has_replaced(case.installed.unusable, state):
             self._unblock(case)
@@ -84,17 +86,17 @@ class OwnClients(FailoverComponent):
         if any(key.outbound_spi not in known for key in case.record.keys):
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != case.record.virtual_addresses:
-            # Charon tells of them after the client.
+            # charon reports the virtual IPs after the IKE_SA.
             self._leased(case.record)
-        if _behind(before.state) != _behind(state):
+        if _routed_networks(before.state) != _routed_networks(state):
             self._outbox.do(route_of(case.record))
             # mark: stale-block-removed
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
-                # An earlier boot may have left a block: only now it is known of what.
+                # The previous instance may have left an outbound block, whose selectors are known only now.
                 self._outbox.do(UnblockClient(client=client, state=state))
 
     def deleted(self, client: ClientId) -> None:
-        """Its IKE_SA was deleted by either side."""
+        """Forget a client whose IKE_SA was deleted by either side, and withdraw its routes."""
         case = self._contexts.ours(client)
         if case is not None:
             self._unblock(case)
@@ -103,10 +105,10 @@ class OwnClients(FailoverComponent):
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
     def counters_read(self, counters: tuple[SaCounters, ...], *, now_ns: int) -> None:
-        """The kernel's numbers. Those that arrived since the last reading are a sign of the client."""
+        """Store the kernel's counters. Packets received since the last reading show that a client is here."""
         by_client: dict[ClientId, list[SaCounters]] = {}
         for entry in counters:
-            # Each record takes those of its own outbound SPIs.
+            # Several clients can have one inbound SPI. Each record picks its entries by outbound SPI.
             for client in self._replicator.index.all_with_inbound_spi(entry.inbound_spi):
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
@@ -116,7 +118,7 @@ class OwnClients(FailoverComponent):
                 self._conflicts.hear(case, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
-        """One that died while we live has lost its clients: it gets them back from their records."""
+        """Restore all owned clients from their records if the IKE daemon has restarted without them."""
         first, self.has_seen_ike_daemon = not self.has_seen_ike_daemon, True
         self._outbox.report("ike-daemon-started", detail="resumed" if resumed else "anew")
         if first or resumed:
@@ -131,15 +133,18 @@ class OwnClients(FailoverComponent):
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
-        """Somebody takes us for dead."""
+        """Handle claims for owned clients. Their sender believes that the owner is dead."""
         for claim in message.claims:
             case = self._contexts.ours(claim.client)
             if case is not None:
                 self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
     def hear_close_windows(self, sender: GatewayInstance, message: CloseWindows) -> None:
-        """The last numbers of clients that are ours: from the former owner, which was not dead, or from a
-        replica that had their service address for a while."""
+        """Advance the replay windows of owned clients to cover packets that another gateway has received.
+
+        The counters are accepted from the former owner, and from a replica if the client uses a service
+        address, which that replica may have held for a while.
+        """
         for update in message.updates:
             case = self._contexts.ours(update.client)
             if case is None:
@@ -158,32 +163,32 @@ class OwnClients(FailoverComponent):
     def _connected(self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int) -> None:
         case = self._contexts.create(client, state, home=home)
         if not state.is_bare:
-            # Else it may have been there before us, and have said nothing yet.
+            # A client without known CHILD_SAs may predate this instance, and need not have sent anything.
             self._conflicts.hear(case, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
         self._leased(case.record)
-        # Before the client's former connection is taken out, which has the same address.
+        # Add the route before the client's former connection, which has the same address, is removed.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))
 
     def _unblock(self, case: ClientContext) -> None:
-        """Keys of which we had no number are replaced, or gone."""
+        """Lift the outbound block, if there is one, once the keys without a lane are replaced or deleted."""
         if case.installed.unusable:
             # mark: unusable-keys-replaced
             case.installed.unblock_keys()
             self._outbox.do(UnblockClient(client=case.client, state=case.record.state))
 
 
-def _behind(state: ClientState) -> frozenset[object]:
-    """What is sent to the client."""
+def _routed_networks(state: ClientState) -> frozenset[object]:
+    """Return the virtual IPs and remote traffic selectors, which determine the client's routes."""
     selectors = (selector for child in state.children for selector in child.remote_selectors)
     return frozenset((*state.ike_sa.virtual_addresses, *selectors))
 
 
 def _has_replaced(unusable: frozenset[int], state: ClientState) -> bool:
-    """True if every CHILD_SA with one of these outbound SPIs is gone, or has another one beside it.
+    """True if every CHILD_SA with one of these outbound SPIs is gone, or has a successor.
 
-    The client may have deleted it before it came to us, and then it is never rekeyed.
+    A CHILD_SA that the client deleted before the takeover is never rekeyed, so being gone must count too.
     """
     replaced = {
         (child.local_selectors, child.remote_selectors)

@@ -1,4 +1,4 @@
-"""The objects that all parts dealing with clients share. `core/parts.py` constructs those parts."""
+"""The base class of the failover components, and the objects they share. `core/parts.py` builds them."""
 
 from __future__ import annotations
 
@@ -28,26 +28,28 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     peers: Members
     """The other gateways."""
     cases: ClientContexts
-    """What is known of each client, and being done about it."""
+    """The state and the state machine of each client."""
     replicator: Replicator
-    """The records that are ours."""
+    """The records that this gateway owns."""
     store: RecordStore
-    """Copies of others' records."""
+    """Copies of other gateways' records."""
     ledger: LaneLedger
+    """The lanes that this instance holds for each key."""
     told_addresses: AdvertisedAddresses
-    """Where clients are served."""
+    """Chooses the gateway address at which each client is served."""
     notices: Notices
     backlog: Backlog
-    """Work on very many clients."""
+    """Runs jobs over many clients in slices, so that other work is not delayed."""
     outbox: Outbox
-    """Takes what is to be done, said and reported."""
+    """Collects effects, mesh messages and events."""
     random: Random
     entropy: Callable[[int], bytes]
-    """Returns that many fresh random bytes."""
+    """Returns the given number of fresh random bytes."""
 
 
 class FailoverComponent:
-    """Has the shared things at hand. Other parts on which it relies are named by its constructor."""
+    """Base class that exposes the shared objects. A subclass takes other components as constructor arguments.
+    """
 
     def __init__(self, shared: FailoverDependencies) -> None:
         self._me = shared.me

@@ -1,16 +1,15 @@
-"""In which order the replicas of a dead gateway's clients begin with them.
+"""The order of takeovers: which replica goes first, and which client.
 
-`TakeoverPriority`: of the replicas that live, the nearest to the client's gateway takes over (rule R4).
-Clients of a service address are taken over with it. Most of them hear nobody else, and to call them from
-elsewhere would only keep them from the gateway that has their address.
+`TakeoverPriority` orders the replicas. The live replica nearest to the owner goes first, and each later one
+waits for those before it (rule R4). Clients of a service address go to the gateway that holds the address.
+Most of them cannot be reached from any other address, so a redirect from elsewhere would only delay them.
 
-`PendingTakeovers`: the clients of one dead gateway with which nothing has been done here. Those with the same
-replicas wait together, however many they are: a replica before us that is at work goes on with all of them.
-Of very many clients each replica has a share, if they are near each other: the last client waits half as
-long.
+`PendingTakeovers` holds one dead gateway's clients until their takeovers begin. Clients with the same
+replicas wait as a group, for as long as a nearer replica makes progress. Replicas that are close to each
+other share a large group, which with two replicas halves the wait of the last client.
 
-`InstallQueue`: those that have begun; who was active last comes first. Of a client that sends, somebody
-notices that nothing comes back; one that sleeps may sleep on.
+`InstallQueue` orders the takeovers that have begun. The most recently active client goes first, because its
+user notices the outage, while an idle client may not.
 """
 
 from __future__ import annotations
@@ -26,50 +25,51 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
 SHARED_MIN = 256
-"""Fewer clients are with the nearest replica as soon as with several."""
+"""Replicas share a group of clients only above this size. One replica handles a smaller group as quickly."""
 _ORDERED_AT_ONCE = 2_048
-"""Some 3 ms of work."""
+"""Clients ordered in one slice, about 3 ms of work."""
 _DONE = object()
 _MS = 1_000_000
 _TURN_MARGIN_NS = 250 * _MS
 _TURN_JITTER_NS = 50 * _MS
 _ELSEWHERE_NS = 10_000 * _MS
-"""So long a client is left to the gateway that has its address, or is about to take it."""
+"""How long a client is left to another gateway that holds its service address, or is about to."""
 _AFTER_REPLICAS_NS = 2_000 * _MS
 """A former owner waits this much longer than the replicas, which have lanes and need no rekey first."""
 _NEAR_NS = 20 * _MS
-"""Clients notice no difference between gateways that are so near each other."""
-_AT_WORK_NS = 500 * _MS
-"""Who claimed one of a gateway's clients so lately goes on with the others."""
-_AT_WORK_WITH_MANY_NS = 3_000 * _MS
-"""The same if it has very many to take: it is slow, and two that call the same clients are slower."""
+"""Replicas within this round-trip time may share clients, which notice no difference between them."""
+_BUSY_NS = 500 * _MS
+"""For this long after a claim, the claimant is expected to continue with the owner's other clients."""
+_BUSY_WITH_MANY_NS = 3_000 * _MS
+"""Replaces `_BUSY_NS` for an owner with many clients. The claimant is slower then, and duplicate redirects
+would slow it further."""
 
 
 class TakeoverPriority(FailoverComponent):
-    """The order in which replicas of a record begin, and how long one waits for those before it."""
+    """Computes how long this gateway waits for the replicas that come before it."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._random = shared.random
-        self._at_work_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
-        """By owner and claimer, until when the next claim is expected."""
+        self._busy_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
+        """By owner and claimant: until when the claimant's next claim is expected."""
 
     def sharing(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> list[GatewayInstance]:
-        """Which of them may divide very many clients among themselves; nobody, if the address decides."""
+        """Return the replicas that may share a large group of clients. Empty if a service address decides."""
         if self._advertised_addresses.is_address_here(address) is not None:
             return []
         return [
             holder
             for holder in replicas
             if holder == self._me
-            or (self._is_there(holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
+            or (self._is_live(holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
         ]
 
     def wait_ns(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> int:
-        """How long to leave clients to nearer replicas; 0 if it is our turn.
+        """Return how long to leave clients to nearer replicas, or 0 if it is this gateway's turn.
 
         Args:
-            address: to which they speak.
+            address: the gateway address to which the clients are connected.
         """
         is_here = self._advertised_addresses.is_address_here(address)
         if is_here is not None:
@@ -81,75 +81,79 @@ class TakeoverPriority(FailoverComponent):
         return wait_ns
 
     def former_owner_wait_ns(self, address: IpAddress) -> int:
-        """How long to leave a client that we released to its replicas; 0 if its service address is back."""
+        """Return how long to leave a released client to its replicas, or 0 if its service address is back."""
         return (
             0 if self._advertised_addresses.is_address_here(address) else _ELSEWHERE_NS + _AFTER_REPLICAS_NS
         )
 
     def is_left_to_replicas(self, kept: PackedRecord) -> bool:
-        """True for the copy of a client that we released, if a replica lives and the address is not back.
+        """True for the copy of a client released here, if a replica is live and the address is not back.
 
         That replica either has yet to reach the client or knows that the record is obsolete.
         """
         if kept.owner != self._me.gateway or self._advertised_addresses.is_address_here(kept.address):
             return False
-        return any(map(self._is_there, kept.replicas))
+        return any(map(self._is_live, kept.replicas))
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
-        """Another gateway is at a client of a dead one."""
-        at_work_ns = _AT_WORK_WITH_MANY_NS if self._store.count_of(owner) > SHARED_MIN else _AT_WORK_NS
-        self._at_work_until_ns[owner, by] = max(
-            now_ns + at_work_ns, self._at_work_until_ns.get((owner, by), 0)
+        """Record that the gateway `by` is working through the clients of `owner`."""
+        busy_ns = _BUSY_WITH_MANY_NS if self._store.count_of(owner) > SHARED_MIN else _BUSY_NS
+        self._busy_until_ns[owner, by] = max(
+            now_ns + busy_ns, self._busy_until_ns.get((owner, by), 0)
         )
 
     def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[GatewayInstance, ...]) -> int:
-        """How long replicas before us are likely to be at the clients of a dead gateway; 0 if none is."""
+        """Return until when nearer replicas count as busy with this owner's clients, or 0 if none was."""
         nearer = self._nearer(replicas)
-        return max((self._at_work_until_ns.get((owner, holder.gateway), 0) for holder in nearer), default=0)
+        return max((self._busy_until_ns.get((owner, holder.gateway), 0) for holder in nearer), default=0)
 
     def _nearer(self, replicas: tuple[GatewayInstance, ...]) -> list[GatewayInstance]:
         nearer = []
         for holder in replicas:
             if holder == self._me:
                 break
-            if self._is_there(holder):
+            if self._is_live(holder):
                 nearer.append(holder)
         return nearer
 
-    def _is_there(self, holder: GatewayInstance) -> bool:
+    def _is_live(self, holder: GatewayInstance) -> bool:
+        """True if the gateway is live and still runs the instance that got the copy."""
         return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
 
-_Alike = tuple[int, int]
-"""The identities of a record's replicas and address. Records share these two objects: to compare them by
-value would take most of the time."""
+_GroupKey = tuple[int, int]
+"""The `id()` of a record's replicas and of its address. Records share these two objects, and comparing them
+by value would dominate the run time."""
 
 
-class _Line:
-    """Clients whose turn comes together."""
+class _Group:
+    """Clients whose turn comes at the same time."""
 
     __slots__ = ("clients", "due_ns", "replicas")
 
     def __init__(self, due_ns: int, replicas: tuple[GatewayInstance, ...] = ()) -> None:
         self.due_ns = due_ns
         self.replicas = replicas
-        """In whose order they are taken, if some of those come before us."""
+        """The replicas in takeover order. Empty if this gateway need not wait."""
         self.clients: list[ClientId] = []
-        """The most active one last."""
+        """Sorted by activity, the most recently active last."""
 
 
 class PendingTakeovers:
-    """Says with which clients to begin: with ours first, and always with the most active ones."""
+    """One dead gateway's clients whose takeovers have not begun.
+
+    The clients for which this gateway is first come first. Within a group, the most recently active do.
+    """
 
     def __init__(self, owner: GatewayName, *, store: RecordStore, turns: TakeoverPriority) -> None:
         self._owner = owner
         self._store = store
         self._priority = turns
         self._clients: dict[ClientId, None] = {}
-        self._lines: list[_Line] = []
+        self._groups: list[_Group] = []
         self._is_in_order = True
         self._ordering: Iterator[None] | None = None
-        """What is left to do of putting very many in order."""
+        """The unfinished `_build_groups`, which each `take` advances by one slice."""
         self._now_ns = 0
 
     def __len__(self) -> int:
@@ -166,42 +170,42 @@ class PendingTakeovers:
         self._is_in_order = False
 
     def order_anew(self) -> None:
-        """Who was before us may be gone."""
+        """Have the next `take` recompute the order, for example because a nearer replica has failed."""
         self._is_in_order = False
 
     def next_due_ns(self) -> int | None:
-        """When there is somebody to begin with; may lie in the past."""
+        """Return when `take` next has work. The time may be in the past."""
         if not self._is_in_order or self._ordering is not None:
             return 0 if self._clients else None
-        return min((line.due_ns for line in self._lines), default=None)
+        return min((group.due_ns for group in self._groups), default=None)
 
     def take(self, at_most: int, *, now_ns: int) -> Iterator[ClientId]:
-        """Those whose turn it is, so many of them."""
+        """Remove and yield up to `at_most` clients whose turn has come."""
         self._now_ns = now_ns
         if not self._is_in_order:
-            self._is_in_order, self._lines = True, []
-            self._ordering = self._put_in_order()
+            self._is_in_order, self._groups = True, []
+            self._ordering = self._build_groups()
         if self._ordering is not None and next(self._ordering, _DONE) is _DONE:
             self._ordering = None
-        for line in self._lines:
-            if line.replicas and now_ns >= line.due_ns:
-                line.due_ns = max(
-                    line.due_ns, self._priority.nearer_at_work_until_ns(self._owner, line.replicas)
+        for group in self._groups:
+            if group.replicas and now_ns >= group.due_ns:
+                group.due_ns = max(
+                    group.due_ns, self._priority.nearer_at_work_until_ns(self._owner, group.replicas)
                 )
-            while now_ns >= line.due_ns and line.clients and at_most > 0:
-                client = line.clients.pop()
+            while now_ns >= group.due_ns and group.clients and at_most > 0:
+                client = group.clients.pop()
                 del self._clients[client]
                 kept = self._store.peek(client)
                 if kept is not None and kept.owner == self._owner:
                     at_most -= 1
                     yield client
         if self._ordering is None:
-            self._lines = [line for line in self._lines if line.clients]
+            self._groups = [group for group in self._groups if group.clients]
 
-    def _put_in_order(self) -> Iterator[None]:
-        """Makes the lines, the most active clients first. Yields whenever others are to have their turn."""
+    def _build_groups(self) -> Iterator[None]:
+        """Sort the clients by activity, and group them. Yields between slices to let other work run."""
         activities: dict[ClientId, int] = {}
-        counts: Counter[_Alike] = Counter()
+        counts: Counter[_GroupKey] = Counter()
         clients = tuple(self._clients)
         for start in range(0, len(clients), _ORDERED_AT_ONCE):
             if start:
@@ -211,25 +215,25 @@ class PendingTakeovers:
                 counts[id(kept.replicas), id(kept.address)] += 1
         ordered = sorted(activities, key=activities.__getitem__)
         self._clients = dict.fromkeys(ordered)
-        ours = _Line(self._now_ns)
-        self._lines.append(ours)
-        lines: dict[_Alike, list[_Line]] = {}
+        ours = _Group(self._now_ns)
+        self._groups.append(ours)
+        groups: dict[_GroupKey, list[_Group]] = {}
         for end in range(len(ordered), 0, -_ORDERED_AT_ONCE):
             if len(ordered) > _ORDERED_AT_ONCE:
                 yield
-            further: dict[_Line, list[ClientId]] = {}
+            further: dict[_Group, list[ClientId]] = {}
             for client, kept in self._still_kept(ordered[max(0, end - _ORDERED_AT_ONCE) : end]):
-                alike = id(kept.replicas), id(kept.address)
-                shares = lines.get(alike)
+                key = id(kept.replicas), id(kept.address)
+                shares = groups.get(key)
                 if shares is None:
-                    shares = lines[alike] = self._shares(kept, counts[alike], ours, self._now_ns)
-                    self._lines += [line for line in shares if line is not ours]
+                    shares = groups[key] = self._shares(kept, counts[key], ours, self._now_ns)
+                    self._groups += [group for group in shares if group is not ours]
                 further.setdefault(shares[kept.share % len(shares)], []).append(client)
-            for line, less_active in further.items():
-                line.clients[:0] = less_active
+            for group, less_active in further.items():
+                group.clients[:0] = less_active
 
     def _still_kept(self, clients: Iterable[ClientId]) -> Iterator[tuple[ClientId, PackedRecord]]:
-        """The others are forgotten."""
+        """Yield the clients whose copies still name this owner, and forget the others."""
         for client in clients:
             kept = self._store.peek(client)
             if kept is not None and kept.owner == self._owner:
@@ -237,23 +241,26 @@ class PendingTakeovers:
             else:
                 del self._clients[client]
 
-    def _shares(self, kept: PackedRecord, clients: int, ours: _Line, now_ns: int) -> list[_Line]:
-        """The lines of clients like this one, so many of them: one, or one a replica."""
+    def _shares(self, kept: PackedRecord, clients: int, ours: _Group, now_ns: int) -> list[_Group]:
+        """Return the groups for clients with the replicas and address of `kept`.
+
+        There is one group for each sharing replica if the number of `clients` is large, and otherwise one.
+        """
         replicas, address = kept.replicas, kept.address
         sharing = self._priority.sharing(replicas, address) if clients > SHARED_MIN else []
         shares = []
         for order in [tuple(dict.fromkeys((first, *replicas))) for first in sharing] or [replicas]:
             wait_ns = self._priority.wait_ns(order, address)
-            shares.append(_Line(now_ns + wait_ns, order) if wait_ns else ours)
+            shares.append(_Group(now_ns + wait_ns, order) if wait_ns else ours)
         return shares
 
 
 class InstallQueue:
-    """A priority queue; equals come in the order in which they were added."""
+    """A priority queue of clients, the most recently active first. Ties are served in insertion order."""
 
     def __init__(self) -> None:
         self._waiting: dict[ClientId, int] = {}
-        """By client, which entry of the heap counts."""
+        """The serial number of each client's valid heap entry. Other entries are stale."""
         self._heap: list[tuple[int, int, ClientId]] = []
         self._numbers = count()
 
@@ -261,21 +268,21 @@ class InstallQueue:
         return len(self._waiting)
 
     def add(self, client: ClientId, *, activity: int) -> None:
-        """The client waits, from now on with this activity: higher is more recent."""
+        """Queue a client, or change its priority. A higher `activity` is more recent."""
         number = next(self._numbers)
         self._waiting[client] = number
         heapq.heappush(self._heap, (-activity, number, client))
 
     def discard(self, client: ClientId) -> None:
-        """The client does not wait, or no longer."""
+        """Remove a client if it is queued."""
         self._waiting.pop(client, None)
         if len(self._heap) > 2 * len(self._waiting):
-            # No more room for what is gone than for what waits.
+            # Compact the heap once stale entries outnumber valid ones.
             self._heap = [entry for entry in self._heap if self._waiting.get(entry[2]) == entry[1]]
             heapq.heapify(self._heap)
 
     def first(self) -> ClientId | None:
-        """Who is next, and stays until it is discarded; None if nobody waits."""
+        """Return the next client without removing it, or None if the queue is empty."""
         while self._heap:
             _, number, client = self._heap[0]
             if self._waiting.get(client) == number:

@@ -1,32 +1,32 @@
 """The failover state machine of one client: its states, its transitions, and the actions of each state.
 
-A client is another gateway's:
+Another gateway owns the client:
 
-    kept         there is a copy of its record here, or nothing, and nothing is being done about it
+    kept         this gateway has at most a copy of the record, and no pending work
 
-It is being taken over (takeovers.py, claims.py):
+This gateway is taking the client over (takeovers.py, claims.py):
 
-    waiting      our turn comes after the nearer replicas'
-    claiming     every other holder of the record is asked
-    queued       the claim is won; too many clients are being moved to begin with this one
-    installing   IKE daemon and kernel get the client, outbound blocked
-    redirecting  the client is told, until it answers: its answer decides
-    activating   the client is ours; IKE daemon, block and route follow
-    yielded      another replica is at it
-    removing     what was installed is taken away again
-    held         the client did not answer; it is tried again later, or when it speaks
+    waiting      nearer replicas have their turn first
+    claiming     the other replicas have been asked for consent
+    queued       the claim is won, and the client waits for an installation slot
+    installing   the IKE daemon and the kernel receive the SAs, with outbound traffic blocked
+    redirecting  the redirect is retransmitted until the client answers
+    activating   the client has answered and is owned here; the route is added and the block removed
+    yielded      another replica is taking the client over
+    removing     the takeover has failed, and its SAs are being deleted
+    held         the takeover is retried later, or as soon as the client sends an IKE request
 
-It is ours:
+This gateway owns the client:
 
-    ours         it is served here, and nothing is being done about it
+    ours         the client is served here, and no move is in progress
 
-It is being moved by plan, or called back (`moves`):
+This gateway is switching the client over (handovers.py) or reclaiming it (reclaim.py):
 
-    chosen       too many clients are being moved to begin with this one
-    offered      the target was asked, and did not answer yet
-    moving       the target installs the client and tells it; we serve it as before
-    leaving      the target owns the client, and our SAs carry what is still sent through us until it serves
-    recalling    the client may have obeyed a gateway that does not serve it, and is told to stay
+    chosen       the client is selected for a switchover, and waits for a slot
+    offered      the target has been asked, and has not answered
+    moving       the target installs and redirects the client, which is still served here
+    leaving      the target is the owner; the local SAs forward packets until the target serves the client
+    recalling    the client may have followed a gateway that does not serve it, and is redirected back
 
 Only `ClientContexts` changes a state. TRANSITIONS gives the next state for each event; an event that is not
 listed for a state is ignored there. ACTIONS, below it, gives the methods that run in each state.
@@ -40,12 +40,12 @@ from typing import NamedTuple
 
 
 class _Key(Enum):
-    # `Enum` hashes its name, in Python: a client that is taken over is looked up a hundred times.
+    # `Enum.__hash__` is written in Python, and each takeover does about a hundred lookups by state or event.
     __hash__ = object.__hash__
 
 
 class State(_Key):
-    """Where a client stands."""
+    """A client's state on this gateway. The module docstring describes each."""
 
     KEPT = "kept"
     WAITING = "waiting"
@@ -66,65 +66,65 @@ class State(_Key):
 
 
 class Event(_Key):
-    """What can happen to it."""
+    """An input to a client's state machine."""
 
     OWNED = "owned"
-    """It has connected here, or was found after a start."""
+    """The client connected here, or was adopted after a restart."""
     DISOWNED = "disowned"
-    """It is deleted, released, or left to a rival."""
+    """The client was deleted, released to its replicas, or yielded to another owner."""
     SLOT_FREE = "slot free"
     ANSWERED = "answered"
     UNANSWERED = "unanswered"
     REFUSED = "refused"
-    """By the client: it does not come, or has answered and stayed. By a target: it has done nothing."""
+    """The client rejected the redirect, or answered without moving. In a switchover: the target declined."""
 
     # In a takeover.
     BEGUN = "begun"
-    """Its owner is gone, lets go of it or offers it; or another replica claims it."""
+    """The owner died, released the client or offered it; or another replica claimed the client."""
     TURN_CAME = "turn came"
     OWNER_CONSENTED = "owner consented"
-    """A planned move: the owner lives and wants it. Nobody else needs to be asked."""
+    """The owner asked for a switchover, so no claim is needed."""
     CLAIM_WON = "claim won"
     CLAIM_DEFERRED = "claim deferred"
-    """A holder still hears the owner."""
+    """A replica answered that the owner is still alive."""
     OUTBID = "outbid"
-    """Another replica has a higher epoch, or is further."""
+    """Another replica claims the client with a higher epoch, or has already won its claim."""
     RIVAL_ENDED = "rival ended"
     UNFIT = "unfit"
-    """The client could not be taken over here: another gateway may."""
+    """This gateway cannot serve the client. Another replica may be able to."""
     INSTALLED = "installed"
     FAILED = "failed"
     ACTIVATED = "activated"
     REMOVED = "removed"
     OWNER_ALIVE = "owner alive"
     SUPERSEDED = "superseded"
-    """A record with a higher epoch came, or the copy is gone."""
+    """A record with a higher epoch arrived, or the copy was dropped."""
     RETRY_DUE = "retry due"
     CLIENT_SPOKE = "client spoke"
     ABANDONED = "abandoned"
-    """It is not tried again."""
+    """The takeover will not be retried."""
 
-    # In a move.
+    # In a switchover or a reclaim.
     MOVE_WANTED = "move wanted"
     CANCELLED = "cancelled"
-    """The operator wants the client to stay."""
+    """The operator cancelled the switchover."""
     ACCEPTED = "accepted"
     GAVE_UP = "gave up"
-    """Another gateway that has called the client, or may have, does not serve it."""
+    """Another gateway may have redirected the client, but does not serve it."""
     TAKEN = "taken"
-    """The target owns the client: it answered."""
+    """The client answered the target, which now owns it."""
     SERVING = "serving"
-    """Traffic and IKE of the client pass at the target."""
+    """The target handles the client's ESP and IKE traffic."""
     TARGET_LOST = "target lost"
-    """It failed, left, began anew, or took too long."""
+    """The target failed, left, restarted or timed out."""
     INTERRUPTED = "interrupted"
-    """The copy of a later owner is about to be taken over."""
+    """A takeover begins from a later owner's copy, which ends the move."""
 
 
-_UNTOUCHED = {Event.OWNER_ALIVE: State.KEPT, Event.SUPERSEDED: State.KEPT}
-"""How a takeover ends while nothing is installed for it."""
-_UNMOVED = {Event.DISOWNED: State.KEPT, Event.INTERRUPTED: State.OURS}
-"""How a move ends for reasons that are none of its own."""
+_ABORT_BEFORE_INSTALL = {Event.OWNER_ALIVE: State.KEPT, Event.SUPERSEDED: State.KEPT}
+"""Transitions that end a takeover while nothing is installed for it."""
+_ABORT_MOVE = {Event.DISOWNED: State.KEPT, Event.INTERRUPTED: State.OURS}
+"""Transitions that end a move for an outside reason."""
 
 TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.KEPT: {
@@ -135,23 +135,23 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.TURN_CAME: State.CLAIMING,
         Event.OWNER_CONSENTED: State.QUEUED,
         Event.OUTBID: State.YIELDED,
-        **_UNTOUCHED,
+        **_ABORT_BEFORE_INSTALL,
     },
     State.CLAIMING: {
         Event.UNFIT: State.HELD,
         Event.CLAIM_WON: State.QUEUED,
         Event.CLAIM_DEFERRED: State.WAITING,
         Event.OUTBID: State.YIELDED,
-        **_UNTOUCHED,
+        **_ABORT_BEFORE_INSTALL,
     },
     State.QUEUED: {
         Event.SLOT_FREE: State.INSTALLING,
-        **_UNTOUCHED,
+        **_ABORT_BEFORE_INSTALL,
     },
     State.INSTALLING: {
         Event.INSTALLED: State.REDIRECTING,
         Event.FAILED: State.HELD,
-        # Nothing was said to the client yet.
+        # No redirect has been sent yet, so the takeover can still be aborted.
         Event.OWNER_ALIVE: State.REMOVING,
         Event.SUPERSEDED: State.REMOVING,
     },
@@ -160,8 +160,8 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.UNANSWERED: State.REMOVING,
         Event.REFUSED: State.REMOVING,
         Event.FAILED: State.REMOVING,
-        # The client may have obeyed already: only its answer, or its silence, decides. An owner that is
-        # alive after all learns of the higher epoch and yields.
+        # OWNER_ALIVE is ignored here: the client may already have moved, so only its response or a timeout
+        # decides. An owner that is alive after all learns of the higher epoch and yields.
         Event.SUPERSEDED: State.REMOVING,
     },
     State.ACTIVATING: {
@@ -173,7 +173,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.RIVAL_ENDED: State.WAITING,
         Event.RETRY_DUE: State.WAITING,
         Event.CLIENT_SPOKE: State.WAITING,
-        **_UNTOUCHED,
+        **_ABORT_BEFORE_INSTALL,
     },
     State.REMOVING: {
         Event.REMOVED: State.HELD,
@@ -184,12 +184,12 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.CLIENT_SPOKE: State.WAITING,
         Event.OUTBID: State.YIELDED,
         Event.ABANDONED: State.KEPT,
-        **_UNTOUCHED,
+        **_ABORT_BEFORE_INSTALL,
     },
     State.OURS: {
         Event.MOVE_WANTED: State.CHOSEN,
         Event.GAVE_UP: State.RECALLING,
-        # It was found here after a start, though there is a copy of a later owner: its answer decides.
+        # The client was adopted after a restart, but a later owner's copy exists. A redirect decides.
         Event.BEGUN: State.WAITING,
         Event.DISOWNED: State.KEPT,
     },
@@ -197,7 +197,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.SLOT_FREE: State.OFFERED,
         Event.CANCELLED: State.OURS,
         Event.TARGET_LOST: State.OURS,
-        **_UNMOVED,
+        **_ABORT_MOVE,
     },
     State.OFFERED: {
         Event.ACCEPTED: State.MOVING,
@@ -205,45 +205,47 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.GAVE_UP: State.RECALLING,
         Event.TARGET_LOST: State.RECALLING,
         Event.TAKEN: State.LEAVING,
-        **_UNMOVED,
+        **_ABORT_MOVE,
     },
     State.MOVING: {
         Event.GAVE_UP: State.RECALLING,
         Event.TARGET_LOST: State.RECALLING,
         Event.TAKEN: State.LEAVING,
-        **_UNMOVED,
+        **_ABORT_MOVE,
     },
     State.LEAVING: {
         Event.SERVING: State.KEPT,
         Event.TARGET_LOST: State.KEPT,
         Event.INTERRUPTED: State.KEPT,
     },
-    # An ownership of the target that comes to light now is a conflict: the client decides it by its answer.
+    # TAKEN is ignored here. If the target turns out to own the client, the client's response decides.
     State.RECALLING: {
         Event.ANSWERED: State.OURS,
         Event.UNANSWERED: State.OURS,
-        **_UNMOVED,
+        **_ABORT_MOVE,
     },
 }
 
 INSTALLED = frozenset({State.INSTALLING, State.REDIRECTING, State.ACTIVATING, State.REMOVING})
-"""IKE daemon and kernel have the client for a takeover, or may have it."""
+"""States in which the IKE daemon and the kernel may have SAs that a takeover installed."""
 
 PAST_CLAIM = INSTALLED | {State.QUEUED}
-"""Our claim was won: others must wait for how it ends."""
+"""States after this gateway has won its claim. Other replicas must wait for the outcome."""
 
 IN_TAKEOVER = PAST_CLAIM | {State.WAITING, State.CLAIMING, State.YIELDED, State.HELD}
 
 AT_TARGET = frozenset({State.OFFERED, State.MOVING})
-"""The target has our consent to own the client."""
+"""States in which the target has this gateway's consent to own the client."""
 
 IN_MOVE = AT_TARGET | {State.CHOSEN, State.LEAVING, State.RECALLING}
 
 
 class Actions(NamedTuple):
-    """What runs in one state. "claims._claim" is the method `_claim` of the part that called
-    `ClientContexts.attach(self, "claims")`. The methods are named in text because their modules import this
-    one."""
+    """The methods that run in one state.
+
+    "claims._claim" is the method `_claim` of the component that called `ClientContexts.attach(self,
+    "claims")`. The methods are named in strings because their modules import this one.
+    """
 
     enter: str | None = None
     """Runs when a client enters the state, unless `enter_from` lists the previous state."""
@@ -261,10 +263,10 @@ ACTIONS: Mapping[State, Actions] = {
     ),
     State.WAITING: Actions(
         enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._wait"),
-        timeout="takeovers._take_turn_unless_others_do",
-        leave="takeovers._stop_awaiting_room",
+        timeout="takeovers._wait_timed_out",
+        leave="takeovers._leave_claim_queue",
     ),
-    State.CLAIMING: Actions(enter="claims._claim", timeout="claims._go_on_unanswered"),
+    State.CLAIMING: Actions(enter="claims._claim", timeout="claims._claim_timed_out"),
     State.QUEUED: Actions(enter="takeovers._enqueue", leave="takeovers._dequeue"),
     State.INSTALLING: Actions(enter="takeovers._install"),
     State.REDIRECTING: Actions(
@@ -272,7 +274,7 @@ ACTIONS: Mapping[State, Actions] = {
     ),
     State.ACTIVATING: Actions(enter="takeovers._commit"),
     State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._retry"),
-    State.REMOVING: Actions(enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._give_back"}),
+    State.REMOVING: Actions(enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._disown_and_remove"}),
     State.HELD: Actions(enter="takeovers._hold", timeout="takeovers._retry_or_give_up"),
     State.OURS: Actions(
         enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._serve") | dict.fromkeys(IN_MOVE, "reclaims._keep")

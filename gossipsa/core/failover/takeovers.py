@@ -1,7 +1,14 @@
-"""The takeovers under way: what is done when a client enters a state of `states.py`, or has waited in it.
+"""The actions of the takeover states: what happens when a client enters a state or times out in it.
 
-The client is the witness that decides: until it answers under its own keys, nothing of ours serves it, and
-the record stays a copy of the dead owner's.
+`states.ACTIONS` maps the states to the methods here. A successful takeover runs `begin`, `take_turn`,
+`Claims._claim`, `_enqueue`, `_install`, `_redirect`, `_commit` and `_serve`. An unanswered one continues from
+`_redirect` with `_remove` and `_hold`, and is retried.
+
+The client's authenticated response is the commit point. Until then this gateway sends the client no ESP, and
+the record remains a copy of the former owner's (rule R7).
+
+At most `installs_at_once_max` clients have a slot at a time. A client holds its slot from `installing` until
+it answers, or until it has been silent for so long that it would delay the others.
 """
 
 from __future__ import annotations
@@ -25,20 +32,20 @@ from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, Gat
 from gossipsa.ipsec.security_association import IkeSpis
 
 _BEGUN_AT_ONCE = 16
-"""Clients that get a slot, or whose turn came: some 5 ms of work, and then others have theirs."""
-_CLAIMED_A_SLOT = 2
-"""Clients that are claimed ahead, for each one that may be moved at a time: so many never run out while the
-next claims are answered. With all claimed at once, the first would wait for the claims to the last."""
+"""Clients claimed or installed in one run, about 5 ms of work, so that other work is not delayed."""
+_CLAIMS_PER_SLOT = 2
+"""Clients claimed ahead for each slot. This keeps the queue filled while further claims are in flight.
+Claiming all clients at once would make the first wait for the claims of the last."""
 _SENDINGS_WITH_SLOT = 3
-"""A client that keeps silent for longer does not count against those that are moved at once."""
+"""A client that has not answered this many transmissions of its redirect loses its slot."""
 _REFUSED_NS = 500_000_000
-"""Until a client of a service address that the kernel refused is first tried again."""
+"""Delay before the first retry for a client of a service address whose installation failed."""
 _ANSWERED_WITHIN_NS = 500_000_000
-"""A client that took longer did not hear us at first, which says nothing of others."""
+"""Slower responses are not used as timing samples: the client probably missed the first transmission."""
 
 
 class Takeovers(FailoverComponent):
-    """Leads each client from its copy to service, some at a time."""
+    """Takes clients from a stored copy to service, a limited number at a time."""
 
     def __init__(
         self,
@@ -52,28 +59,32 @@ class Takeovers(FailoverComponent):
         super().__init__(shared)
         self._priority = turns
         self._numbers = numbers
-        self._calls_client_of = calls_client_of
+        self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._installs = Installs(shared, numbers=numbers)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
         self._unclaimed = InstallQueue()
-        """Clients whose turn has come, and that wait for others to be installed first."""
+        """Clients whose turn has come, but for whose claims there is no room yet."""
         self._queue = InstallQueue()
-        self._calling: dict[ClientId, int] = {}
-        """Those that are being called, and have a slot still, and since when."""
-        self._quiet: dict[ClientId, ClientContext] = {}
+        """Clients in the state `queued`."""
+        self._redirecting: dict[ClientId, int] = {}
+        """Clients in `redirecting` that still hold a slot, with the time of the first redirect, oldest first.
+        """
+        self._deferred: dict[ClientId, ClientContext] = {}
+        """Takeovers whose installation is deferred: see `call_quietly`."""
         self._answer_ns = 0
-        """How long the last client took to answer: with many at once, they or we are slow."""
-        self._answered_call_ns = -1
-        """When that one was called."""
+        """The response time of the latest client. It rises when the clients or this gateway are under load.
+        """
+        self._answered_redirect_ns = -1
+        """When that client's redirect was first sent."""
 
         self._contexts.attach(self, "takeovers")
 
-    # Beginnings
+    # Starting a takeover
 
     def begin(self, record: ClientRecord, *, is_our_turn: bool = False, now_ns: int) -> ClientContext:
-        """Begins with a client, which nearer replicas may take unless it is known to be our turn."""
+        """Begin a takeover. It first waits for nearer replicas, unless `is_our_turn` is set."""
         case = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
         turn_ns = 0 if is_our_turn else self._turn_ns(record)
         if turn_ns:
@@ -83,10 +94,11 @@ class Takeovers(FailoverComponent):
         return case
 
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
-        """Begins with a client whose living owner wants it moved.
+        """Begin the target's side of a switchover, which needs no claim.
 
         Returns:
-            False if we have no numbers for it, or have it under another id: an IKE_SA can be here only once.
+            False if this gateway cannot serve the client, lacks a lane for one of its keys, or already has
+            its IKE_SA under another client ID.
         """
         attempt = Attempt.with_consent(record)
         # mark: move-without-lanes-declined
@@ -100,11 +112,11 @@ class Takeovers(FailoverComponent):
         return True
 
     def stand_by(self, record: ClientRecord, *, now_ns: int) -> None:
-        """Makes us the last standby of a client that we released because its service address has left.
+        """Make this gateway the last standby of a client that it released because the service address left.
 
         The replicas may die before one of them has taken the client over, and the address may come back. The
-        copy is dropped when a new owner announces itself, or if a replica still lives when our turn comes. It
-        has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
+        copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
+        turn comes. The copy has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
         """
         is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
@@ -115,21 +127,21 @@ class Takeovers(FailoverComponent):
             self._store.put(RecordCopy(record=record))
             self.begin(record, now_ns=now_ns).attempt.owner_released()
 
-    # How many at a time
+    # Slots and queues
 
     @property
     def is_moving(self) -> bool:
-        """True while clients are being moved, or are next."""
+        """True while any client holds a slot, or waits in one of the two queues."""
         return bool(self._queue or self._unclaimed or self._slots)
 
     @property
     def room(self) -> int:
         """How many more clients may be claimed now."""
-        return max(0, _CLAIMED_A_SLOT * self._settings.installs_at_once_max - self._contexts.claimed)
+        return max(0, _CLAIMS_PER_SLOT * self._settings.installs_at_once_max - self._contexts.claimed)
 
     @property
     def room_for_many(self) -> int:
-        """The same, once it is worth a message to the other holders: none is sent for each free slot."""
+        """`room`, or 0 while that is small, so that claims are sent in batches and not for each free slot."""
         room = self.room
         return room if room > self._settings.installs_at_once_max // 2 else 0
 
@@ -137,14 +149,14 @@ class Takeovers(FailoverComponent):
         return now_ns if self._has_next or (self._unclaimed and self.room) else None
 
     def tick(self, *, now_ns: int) -> None:
-        """Claims clients that have waited for room, some at a time."""
+        """Claim a batch of the clients that have been waiting for room."""
         for _ in range(_BEGUN_AT_ONCE):
             if not (self._unclaimed and self.room):
                 break
             self._fire_first(self._unclaimed, Event.TURN_CAME, now_ns)
 
     def fill_slots(self, *, now_ns: int) -> None:
-        """Begins to install clients of the queue, as many as may be moved at once, some at a time."""
+        """Start installing a batch of queued clients, as far as slots are free."""
         for _ in range(_BEGUN_AT_ONCE):
             if not self._has_next:
                 break
@@ -152,12 +164,12 @@ class Takeovers(FailoverComponent):
 
     @property
     def _slots(self) -> int:
-        """How many clients are being moved."""
-        return self._contexts.counts[State.INSTALLING] + len(self._calling)
+        """The number of slots in use."""
+        return self._contexts.counts[State.INSTALLING] + len(self._redirecting)
 
     @property
     def _has_next(self) -> bool:
-        """True if there is a slot, and somebody for it."""
+        """True if a client is queued and a slot is free."""
         return bool(self._queue) and self._slots < self._settings.installs_at_once_max
 
     def _line_up(self, queue: InstallQueue, case: ClientContext) -> None:
@@ -169,20 +181,21 @@ class Takeovers(FailoverComponent):
     def _dequeue(self, case: ClientContext) -> None:
         self._queue.discard(case.client)
 
-    def _stop_awaiting_room(self, case: ClientContext) -> None:
+    def _leave_claim_queue(self, case: ClientContext) -> None:
         self._unclaimed.discard(case.client)
 
     def _free_slot(self, case: ClientContext) -> None:
-        self._calling.pop(case.client, None)
+        self._redirecting.pop(case.client, None)
 
     def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
         client = queue.first()
         assert client is not None
         self._contexts.fire(self._contexts.open(client), event, now_ns=now_ns)
 
-    # The way to a client that is ours
+    # The path to ownership
 
     def _wait(self, case: ClientContext, now_ns: int) -> None:
+        """Re-enter `waiting`: set the time of the next claim, unless the owner is alive."""
         case.attempt.forget_rival()
         record = self._store.get(case.client)
         if record is None:
@@ -193,14 +206,18 @@ class Takeovers(FailoverComponent):
             self._contexts.wait(case, until_ns=now_ns + wait_ns)
 
     def _turn_ns(self, record: ClientRecord) -> int:
-        """How long a client is left to nearer replicas."""
+        """Return how long to leave a client to nearer replicas."""
         address = record.state.ike_sa.local.address
         if record.owner == self._me.gateway and record.replicas:
             return self._priority.former_owner_wait_ns(address)
         return self._priority.wait_ns(record.replicas, address)
 
-    def _take_turn_unless_others_do(self, case: ClientContext, now_ns: int) -> None:
-        """A client that no other replica has tried yet is left to a nearer one that is busy."""
+    def _wait_timed_out(self, case: ClientContext, now_ns: int) -> None:
+        """Timeout of `waiting`: claim the client, unless it is better left to another replica.
+
+        A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
+        owner's clients. A copy made by `stand_by` is dropped if a replica is live.
+        """
         kept, until_ns = self._store.peek(case.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
             self.drop_copy(case.client, kept.epoch, now_ns=now_ns)
@@ -213,19 +230,20 @@ class Takeovers(FailoverComponent):
             self.take_turn(case, now_ns)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
-        """Claims a client whose turn has come (claims.py), now or when there is room."""
+        """Claim a client whose turn has come (claims.py), now or as soon as there is room."""
         if self.room:
             self._contexts.fire(case, Event.TURN_CAME, now_ns=now_ns)
         else:
             self._line_up(self._unclaimed, case)
 
     def _install(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
         attempt, record = case.attempt, self._store.get(case.client)
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(case, now_ns=now_ns)
         if attempt.is_quiet and self._is_served_here(record):
-            # An IKE_SA can be here only once: see connections.py.
+            # An IKE_SA can be installed only once: see connections.py.
             # mark: twin-record-noted
             case.note_twin(record)
             self.failed(
@@ -233,14 +251,14 @@ class Takeovers(FailoverComponent):
             )
             return
         # mark: second-record-already-redirected
-        if self._is_called_already(case, record):
+        if self._is_duplicate_takeover(case, record):
             # mark: duplicate-takeover-refused
             self.failed(
                 case, "the client's IKE_SA is already being taken over under another client ID", now_ns=now_ns
             )
             return
         if attempt.is_quiet and not self._has_ike_daemon:
-            # Nothing is installed before it answers, and nothing could be afterwards.
+            # Do not redirect a client that could not be installed after its response.
             self.failed(case, "the IKE daemon is down", now_ns=now_ns)
             return
         known = record.state.ike_sa.remote
@@ -252,83 +270,91 @@ class Takeovers(FailoverComponent):
         if attempt.is_quiet:
             self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
         else:
-            self._try_way(attempt)
+            self._probe_path(attempt)
 
     def _is_served_here(self, record: ClientRecord) -> bool:
-        """True if an owned client has the same IKE_SA: the client has yet to say whose it is."""
+        """True if an owned client has the same IKE_SA as `record`."""
         others = map(self._replicator.get, self._replicator.index.of_peer(record.state))
         return any(owned is not None and owned.record.state.shares_ike_sa(record.state) for owned in others)
 
-    def _is_called_already(self, case: ClientContext, record: ClientRecord) -> bool:
-        """True if another takeover has the same IKE_SA: the client would obey both."""
+    def _is_duplicate_takeover(self, case: ClientContext, record: ClientRecord) -> bool:
+        """True if another takeover has installed the same IKE_SA. The client would confirm both redirects."""
         others = self._contexts.listening_on(record.state.ike_sa.spis)
         return any(other is not case and other.state in INSTALLED for other in others)
 
-    def _try_way(self, attempt: Attempt) -> None:
-        """While a client of a service address is installed: it can be called as soon as any other."""
+    def _probe_path(self, attempt: Attempt) -> None:
+        """Probe the path from a service address during the installation, so that the redirect is not delayed.
+        """
         if attempt.redirect is not None:
             for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
                 self._outbox.do(effect)
 
     def _redirect(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `redirecting`: send the first redirect."""
         attempt = case.attempt
         attempt.redirect_began(now_ns)
-        self._calling[case.client] = now_ns
+        self._redirecting[case.client] = now_ns
         if not attempt.consented and attempt.owner != self._me.gateway:
-            self._calls_client_of(GatewayInstance(attempt.owner, attempt.base.boot))
+            self._before_redirect(GatewayInstance(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
         self._send_redirect(case, now_ns)
 
     def _send_redirect(self, case: ClientContext, now_ns: int) -> None:
+        """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
         attempt, redirect = case.attempt, case.attempt.redirect
         assert redirect is not None
-        # The gateway that has got its address in our place waits for us.
-        is_astray = attempt.with_address and not self._advertised_addresses.is_address_here(
+        # If the service address has moved on, give up at once: its new holder is waiting for this claim to
+        # end.
+        has_lost_address = attempt.with_address and not self._advertised_addresses.is_address_here(
             attempt.with_address
         )
-        sending = None if is_astray else redirect.next_sending()
-        # A client that has a living owner is not kept in doubt for long.
-        is_enough = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
-        if sending is None or is_enough:
+        sending = None if has_lost_address else redirect.next_sending()
+        # A switchover gives up early, because the owner can go on serving the client.
+        is_exhausted = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
+        if sending is None or is_exhausted:
             self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
         attempt.count_sending()
-        is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_call_ns
+        is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_redirect_ns
         if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
             self._free_slot(case)
         remotes = [redirect.remote]
-        if doors := self._pinholes.of(case.client, now_ns=now_ns):
+        if pinhole_endpoints := self._pinholes.of(case.client, now_ns=now_ns):
             assert attempt.record is not None
-            remotes += [attempt.record.state.ike_sa.remote, *doors]
+            remotes += [attempt.record.state.ike_sa.remote, *pinhole_endpoints]
         for remote in dict.fromkeys(remotes):
             for data in requests:
                 self._outbox.do(
                     SendRedirect(client=case.client, source=redirect.local, destination=remote, data=data)
                 )
-        # To say it twice to those that are slow makes them slower.
+        # Back off when responses are slow. Retransmissions would add to the load.
         self._contexts.wait(case, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
 
     def _commit(self, case: ClientContext, now_ns: int) -> None:
-        """The client answered: it is ours from here on, whatever comes."""
+        """Enter `activating`: the client has answered, so this gateway owns it even if activation fails."""
         if now_ns - case.attempt.called_ns <= _ANSWERED_WITHIN_NS:
             self._answer_ns = now_ns - case.attempt.called_ns
-            self._answered_call_ns = case.attempt.called_ns
-            self._pass_over(called_before_ns=now_ns - 2 * self._answer_ns)
+            self._answered_redirect_ns = case.attempt.called_ns
+            self._free_stale_slots(sent_before_ns=now_ns - 2 * self._answer_ns)
         self._installs.commit(case, now_ns=now_ns)
 
-    def _pass_over(self, *, called_before_ns: int) -> None:
-        """Who is silent while later ones answer is asleep, far away or behind a NAT. It is called on, but
-        keeps nobody waiting: it is not we who are slow."""
-        while self._calling:
-            client, called_ns = next(iter(self._calling.items()))
-            if called_ns >= called_before_ns:
+    def _free_stale_slots(self, *, sent_before_ns: int) -> None:
+        """Free the slots of clients that are silent although later clients have answered.
+
+        Such a client is asleep, distant or behind a NAT, so its silence is no sign of overload here. Its
+        redirect is still retransmitted.
+        """
+        while self._redirecting:
+            client, called_ns = next(iter(self._redirecting.items()))
+            if called_ns >= sent_before_ns:
                 return
-            del self._calling[client]
+            del self._redirecting[client]
 
     def _serve(self, case: ClientContext, _: int) -> None:
+        """Enter `ours` after a takeover: report the result, and notify the former owner of a switchover."""
         attempt = case.attempt
-        self._quiet.pop(case.client, None)
+        self._deferred.pop(case.client, None)
         if case.cause is Event.FAILED:
             self._outbox.report("activation-failed", client=case.client)
         else:
@@ -337,23 +363,25 @@ class Takeovers(FailoverComponent):
             record = case.record
             self._outbox.do(RestoreClient(client=record.client, epoch=record.epoch, state=record.state))
         if attempt.consented:
-            # Refused by the IKE daemon or not: traffic passes.
+            # Traffic flows even if the IKE daemon refused the activation.
             self._notices.tell_owner(attempt.owner, case.client, attempt.base, OfferOutcome.SERVING)
 
-    # The ways that lead elsewhere
+    # Yielding, failing and retrying
 
     def _yield(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
         assert case.attempt.rival is not None
         self._priority.claimed(case.attempt.owner, by=case.attempt.rival, now_ns=now_ns)
         self._contexts.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
 
-    def _give_back(self, case: ClientContext, now_ns: int) -> None:
-        """It had answered us, and is another gateway's all the same."""
+    def _disown_and_remove(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `removing` from `activating`: the client answered, but another gateway owns it after all."""
         if case.is_ours:
             self._contexts.disown(case)
         self._remove(case, now_ns)
 
     def _remove(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `removing`: report why, and delete whatever the takeover has installed."""
         attempt, provisional = case.attempt, case.installed.provisional
         if case.cause in (Event.UNANSWERED, Event.FAILED):
             self._outbox.report("client-silent", client=case.client, gateway=attempt.owner)
@@ -366,6 +394,10 @@ class Takeovers(FailoverComponent):
             self._outbox.do(RemoveClient(client=case.client, epoch=attempt.epoch, state=provisional))
 
     def _hold(self, case: ClientContext, now_ns: int) -> None:
+        """Enter `held`: schedule a retry, and end the claim so that the next replica can try.
+
+        A takeover that is superseded, or a switchover whose owner is still live, is abandoned instead.
+        """
         attempt, record = case.attempt, self._store.get(case.client)
         is_served = attempt.consented and self._peers.is_live(attempt.owner)
         attempt.end_consent()
@@ -374,20 +406,21 @@ class Takeovers(FailoverComponent):
                 self._notices.tell_of_call(case, attempt.owner, OfferOutcome.GAVE_UP)
             self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
             if record is not None and (is_served or self._peers.is_alive(record.owner)):
-                # If it began anew, it was not returned a client that was installed here when it asked.
+                # A restarted owner did not get this record if the client was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
             return
         held_until_ns = attempt.hold(until_ns=now_ns + self._settings.hold_ns)
         wait_ns = self._settings.hold_retry_ns
         # mark: refused-address-client-retried
         if attempt.failure and attempt.with_address:
-            # Nobody else can step in, and what the kernel refused it may take in a moment.
+            # Only the address's holder can serve the client, and the failure may be brief. Retry soon, with
+            # exponential backoff.
             held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
         self._contexts.wait(case, until_ns=min(now_ns + wait_ns, held_until_ns))
         self._contexts.listen(case, record.state.ike_sa.spis)
         if case.cause is Event.UNFIT:
-            # Nobody was asked for it, and all that there are were told of in one go (dead_gateways.py).
+            # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
         others = [holder.gateway for holder in record.replicas]
         for name in self._peers.live() if attempt.is_brought else others:
@@ -403,6 +436,7 @@ class Takeovers(FailoverComponent):
             self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
 
     def _retry_or_give_up(self, case: ClientContext, now_ns: int) -> None:
+        """Timeout of `held`: retry, or drop the copy once `hold_ns` has passed."""
         attempt = case.attempt
         if attempt.held_until_ns is None or now_ns < attempt.held_until_ns:
             self._retry(case, now_ns)
@@ -414,7 +448,11 @@ class Takeovers(FailoverComponent):
         self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
 
     def _leave_to_owner(self, case: ClientContext, now_ns: int) -> bool:
-        """True if the owner is alive after all, and has not given the client up."""
+        """Return True if the owner is alive after all, and has not released the client.
+
+        The takeover then ends. If the owner has restarted, it gets the record instead, and the takeover waits
+        for it to adopt or release the client.
+        """
         attempt = case.attempt
         record = self._store.get(case.client)
         if attempt.released or record is None or not self._peers.is_alive(attempt.owner):
@@ -427,19 +465,21 @@ class Takeovers(FailoverComponent):
         return True
 
     def _end(self, case: ClientContext, _: int) -> None:
+        """Enter `kept` after a takeover: tell an owner that is alive if its client may have been redirected.
+        """
         attempt = case.attempt
-        self._quiet.pop(case.client, None)
+        self._deferred.pop(case.client, None)
         if case.cause is Event.OWNER_ALIVE:
             self._notices.leave_called_to(case, attempt.owner)
             # mark: client-returned-to-restarted-owner
             if attempt.told and (record := self._store.get(case.client)) is not None:
-                # It may have asked for its clients while we called this one, and was not returned it.
+                # A restarted owner did not get this record if it asked for it during the redirect.
                 self._notices.remind_restarted_owner(record)
 
-    # What happens meanwhile
+    # Inputs during a takeover
 
     def failed(self, case: ClientContext, reason: str, *, now_ns: int) -> None:
-        """IKE daemon or kernel refuse what a takeover needs."""
+        """Fire FAILED because a step of the takeover could not be carried out."""
         if case.state is State.INSTALLING:
             case.attempt.fail(reason)
         self._contexts.fire(case, Event.FAILED, now_ns=now_ns)
@@ -447,7 +487,13 @@ class Takeovers(FailoverComponent):
     def superseded(
         self, client: ClientId, epoch: Epoch | None, *, by: GatewayName | None = None, now_ns: int
     ) -> None:
-        """The gateway `by` owns the client under `epoch`, or (None) it is gone: a takeover under way ends."""
+        """Abort the client's takeover, if there is one, because its copy is outdated.
+
+        Args:
+            epoch: the epoch of a newly received record, or None to abort unconditionally. An epoch that is
+                not above the copy's aborts nothing.
+            by: the client's owner. It is asked to reclaim the client if a redirect was already sent.
+        """
         case = self._contexts.being_taken(client)
         if case is None or (epoch is not None and epoch <= case.attempt.base):
             return
@@ -459,19 +505,20 @@ class Takeovers(FailoverComponent):
     def drop_copy(
         self, client: ClientId, epoch: Epoch, *, by: GatewayName | None = None, now_ns: int
     ) -> None:
-        """A copy of that epoch, or an earlier one, is of no use any more: no takeover goes on without one."""
+        """Abort any takeover of the client, and drop its copy unless that is newer than `epoch`."""
         self.superseded(client, None, by=by, now_ns=now_ns)
         self._store.drop(client, epoch)
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
-        """A client may have obeyed our call: the owner of its IKE_SA, under another id, calls it back."""
+        """Ask the gateway that owns the same IKE_SA under another client ID to reclaim a redirected client.
+        """
         case = self._contexts.being_taken(client)
         if case is not None and case.attempt.told and case.attempt.redirect is not None:
             next_message_id = case.attempt.redirect.message_ids_left().start
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
     def released(self, case: ClientContext, *, now_ns: int) -> None:
-        """Its owner lives, and has nothing of the client: nobody else serves it from now on."""
+        """Record that the owner is alive but has released the client. Redirect or retry it again at once."""
         attempt = case.attempt
         is_new = not attempt.released
         attempt.owner_released()
@@ -479,7 +526,7 @@ class Takeovers(FailoverComponent):
             called, newest = attempt.record, self._store.get(case.client)
             # mark: released-client-roamed
             if called and newest and newest.state.ike_sa.remote != called.state.ike_sa.remote:
-                # It has roamed while we called it, and told its owner.
+                # The client roamed during the redirect, and updated its address with the owner.
                 attempt.redirect.remote = attempt.remote or newest.state.ike_sa.remote
             # mark: redirect-restarted
             attempt.redirect.begin_again()
@@ -489,7 +536,7 @@ class Takeovers(FailoverComponent):
             self._retry(case, now_ns)
 
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
-        """What is sent to a client reaches it, and its answer us, since a moment."""
+        """Redirect or retry at once, because the path to this IKE_SA's client has just become usable."""
         self.late_rekeys.path_opened(spis, now_ns=now_ns)
         for case in self._contexts.listening_on(spis):
             if case.state is State.REDIRECTING:
@@ -497,10 +544,10 @@ class Takeovers(FailoverComponent):
             elif case.state is State.HELD:
                 self._retry_or_give_up(case, now_ns)
             elif case.state is State.INSTALLING:
-                self._try_way(case.attempt)
+                self._probe_path(case.attempt)
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
-        """A client that has yet to answer hears at once what it could not hear before."""
+        """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
         case = self._contexts.being_taken(client)
         if case is not None and case.state is State.REDIRECTING and (redirect := case.attempt.redirect):
             for data in redirect.for_further_address():
@@ -511,21 +558,24 @@ class Takeovers(FailoverComponent):
             self.try_again(client, now_ns=now_ns)
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
-        """What stood in the way of a client that is held may be gone."""
+        """Retry a held client now, because the cause of its failure may be gone."""
         case = self._contexts.being_taken(client)
         if case is not None and case.state is State.HELD:
             self._retry(case, now_ns)
 
     def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
-        """Without one nobody can be served. What failed for that is tried again when it is back."""
+        """Record whether the IKE daemon is running. When it returns, retry the failed installations."""
         is_back, self._has_ike_daemon = there and not self._has_ike_daemon, there
         for case in self._contexts.takeovers() if is_back else ():
             if case.attempt.failure:
                 self.try_again(case.client, now_ns=now_ns)
 
     def call_quietly(self, case: ClientContext, *, now_ns: int) -> None:
-        """Another connection of the same peer is served here (connections.py): lets go of what was installed
-        for a client that has yet to answer, and installs nothing before."""
+        """Defer the installation until the client answers, and remove any SAs that are already installed.
+
+        This gateway serves another connection of the same peer, whose traffic the takeover's outbound block
+        would interrupt (connections.py).
+        """
         attempt, installed = case.attempt, case.installed
         if case.state is State.ACTIVATING:
             return
@@ -536,13 +586,13 @@ class Takeovers(FailoverComponent):
             installed.uninstall()
         if not attempt.is_quiet:
             attempt.defer_install(now_ns)
-            self._quiet[case.client] = case
+            self._deferred[case.client] = case
 
     def called_quietly(self) -> list[tuple[ClientId, int]]:
-        """Clients that are, or were and are held, and since when."""
-        return [(client, case.attempt.quiet_ns) for client, case in self._quiet.items()]
+        """Return the clients whose installation is deferred, held ones included, and since when."""
+        return [(client, case.attempt.quiet_ns) for client, case in self._deferred.items()]
 
 
 def _refusal_of(attempt: Attempt) -> str:
-    """Why the client does not come, if it said so."""
+    """Return why the client refused the redirect, or an empty string if it did not."""
     return attempt.redirect.refusal or "" if attempt.redirect is not None else ""
