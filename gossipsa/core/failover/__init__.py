@@ -72,7 +72,7 @@ The modules, by topic:
 
 Some identifiers use other words than the manual (docs/concepts.md has the glossary):
 
-    case                a `ClientContext`
+    case                a `ClientContext`, in the parameters of public methods
     boot                an instance: one run of the daemon
     holder, taker       a replica or a `GatewayInstance`; the standby that takes a client over
     call, tell, obey    to redirect a client; a client that obeyed has confirmed the redirect

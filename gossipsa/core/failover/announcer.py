@@ -120,8 +120,7 @@ class Announcer(FailoverComponent):
         )
 
     def _take_ready(self, pending: _Announcements, now_ns: int) -> list[ClientId]:
-        """Dequeue the clients that have copies or have waited long enough, as many as fit into one message.
-        """
+        """Dequeue the clients that have copies or have waited long enough, up to one message's worth."""
         ready, waiting = [], pending.waiting
         pending.due_ns = now_ns + _RECHECK_NS
         for client, ends_ns in tuple(islice(waiting.items(), _CHECKED_AT_ONCE)):

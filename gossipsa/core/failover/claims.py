@@ -48,36 +48,35 @@ class Claims(FailoverComponent):
         self._numbers = numbers
         self._dead_gateways = dead_gateways
         self._answer_ns: dict[GatewayName, int] = {}
-        """Each replica's last answer time. It lengthens the next wait, so that a slow replica is not skipped.
-        """
+        """Each replica's last answer time. It lengthens the next wait, so a slow replica is not skipped."""
         self._busy_until_ns: dict[GatewayName, int] = {}
         """Until when each replica with many takeovers counts as busy."""
         self._contexts.attach(self, "claims")
 
     # This gateway's claims
 
-    def _claim(self, case: ClientContext, now_ns: int) -> None:
+    def _claim(self, context: ClientContext, now_ns: int) -> None:
         """Enter `claiming`: choose an epoch and sequence numbers, and send the claim."""
-        attempt, record = case.attempt, self._store.get(case.client)
+        attempt, record = context.attempt, self._store.get(context.client)
         assert record is not None
-        if self._store.is_unfit(case.client):
-            self._contexts.fire(case, Event.UNFIT, now_ns=now_ns)
+        if self._store.is_unfit(context.client):
+            self._contexts.fire(context, Event.UNFIT, now_ns=now_ns)
             return
         address = record.state.ike_sa.local.address
         local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
         attempt.claim(self._gateways_to_ask(attempt, record), with_address=local_address)
         if not attempt.asked:
-            self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+            self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
             return
         ceilings = (CeilingClaim(outbound_spi=spi, ceiling=each.last) for spi, each in attempt.ranges.items())
-        claim = ClientClaim(client=case.client, epoch=attempt.epoch, ceilings=tuple(ceilings))
+        claim = ClientClaim(client=context.client, epoch=attempt.epoch, ceilings=tuple(ceilings))
         longest_ns = 0
         for name in attempt.asked:
             self._notices.claim(name, claim, owner=attempt.owner)
             longest_ns = max(longest_ns, self._peers.round_trip_ns(name), self._answer_ns.get(name, 0))
         attempt.claim_sent(now_ns)
-        self._contexts.wait(case, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
+        self._contexts.wait(context, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
     def _gateways_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
         """Return the other live replicas, or all live gateways if any of them may have a newer record."""
@@ -91,38 +90,38 @@ class Claims(FailoverComponent):
         """Handle answers to claims. A claim is won when all have granted it; one objection ends it."""
         self._note_busy(sender.gateway, now_ns)
         for answer in message.answers:
-            case = self._contexts.being_taken(answer.client)
-            if case is None or case.attempt.epoch != answer.claimed:
+            context = self._contexts.being_taken(answer.client)
+            if context is None or context.attempt.epoch != answer.claimed:
                 continue
-            self._note_answer_time(case.attempt, sender.gateway, now_ns)
-            if case.state is not State.CLAIMING:
+            self._note_answer_time(context.attempt, sender.gateway, now_ns)
+            if context.state is not State.CLAIMING:
                 continue
             if answer.verdict is ClaimVerdict.GRANTED:
-                self._stop_waiting_for(case, sender.gateway, now_ns)
+                self._stop_waiting_for(context, sender.gateway, now_ns)
             elif answer.verdict is ClaimVerdict.OWNER_ALIVE:
-                self._contexts.fire(case, Event.CLAIM_DEFERRED, now_ns=now_ns)
+                self._contexts.fire(context, Event.CLAIM_DEFERRED, now_ns=now_ns)
             else:
-                self._yield_to(case, sender.gateway, answer.known, now_ns)
+                self._yield_to(context, sender.gateway, answer.known, now_ns)
 
     def holder_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Stop waiting for answers from a gateway that has failed or left."""
-        for case in self._contexts.takeovers():
-            self._stop_waiting_for(case, name, now_ns)
+        for context in self._contexts.takeovers():
+            self._stop_waiting_for(context, name, now_ns)
 
-    def _stop_waiting_for(self, case: ClientContext, name: GatewayName, now_ns: int) -> None:
-        if case.state is State.CLAIMING and case.attempt.stop_waiting_for(name):
-            self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+    def _stop_waiting_for(self, context: ClientContext, name: GatewayName, now_ns: int) -> None:
+        if context.state is State.CLAIMING and context.attempt.stop_waiting_for(name):
+            self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
 
-    def _claim_timed_out(self, case: ClientContext, now_ns: int) -> None:
+    def _claim_timed_out(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `claiming`: skip the replicas that have not answered, unless one is busy (rule R3)."""
-        if any(now_ns < self._busy_until_ns.get(name, 0) for name in case.attempt.asked):
+        if any(now_ns < self._busy_until_ns.get(name, 0) for name in context.attempt.asked):
             # Wait in short steps, so that the wait for the silent replicas ends once the busy one answers.
-            self._contexts.wait(case, until_ns=now_ns + self._settings.claim_wait_ns)
+            self._contexts.wait(context, until_ns=now_ns + self._settings.claim_wait_ns)
             return
-        for name in case.attempt.asked:
-            self._note_answer_time(case.attempt, name, now_ns)
-        self._outbox.report("claim-unanswered", client=case.client, count=len(case.attempt.asked))
-        self._contexts.fire(case, Event.CLAIM_WON, now_ns=now_ns)
+        for name in context.attempt.asked:
+            self._note_answer_time(context.attempt, name, now_ns)
+        self._outbox.report("claim-unanswered", client=context.client, count=len(context.attempt.asked))
+        self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
 
     def _note_busy(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
         if has_many or now_ns < self._busy_until_ns.get(name, 0):
@@ -133,9 +132,9 @@ class Claims(FailoverComponent):
         longest_ns = max(_ANSWER_MAX_NS, self._contexts.claimed * _WORK_MAX_NS)
         self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
 
-    def _yield_to(self, case: ClientContext, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
-        case.attempt.yield_to(rival, epoch)
-        self._contexts.fire(case, Event.OUTBID, now_ns=now_ns)
+    def _yield_to(self, context: ClientContext, rival: GatewayName, epoch: Epoch, now_ns: int) -> None:
+        context.attempt.yield_to(rival, epoch)
+        self._contexts.fire(context, Event.OUTBID, now_ns=now_ns)
 
     # Other replicas' claims
 
@@ -155,25 +154,25 @@ class Claims(FailoverComponent):
         """Handle the end of another replica's claims: its takeovers failed, so this gateway may try."""
         for version in message.versions:
             self._numbers.claim_ended(version.client, version.epoch)
-            case = self._contexts.being_taken(version.client)
-            if case is not None and case.attempt.rival == sender.gateway:
-                self._take_turn_again(case, now_ns)
+            context = self._contexts.being_taken(version.client)
+            if context is not None and context.attempt.rival == sender.gateway:
+                self._take_turn_again(context, now_ns)
 
     def rival_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Resume the takeovers that were yielded to a gateway that has failed, left or restarted."""
         self._busy_until_ns.pop(name, None)
-        for case in self._contexts.takeovers():
-            if case.attempt.rival == name:
-                case.attempt.rival_lost()
-                self._take_turn_again(case, now_ns)
+        for context in self._contexts.takeovers():
+            if context.attempt.rival == name:
+                context.attempt.rival_lost()
+                self._take_turn_again(context, now_ns)
 
-    def _take_turn_again(self, case: ClientContext, now_ns: int) -> None:
+    def _take_turn_again(self, context: ClientContext, now_ns: int) -> None:
         """Resume a yielded takeover, unless its installation has already failed here.
 
         Otherwise the replicas would endlessly pass around a client that none of them can install.
         """
-        if not case.attempt.failure:
-            self._contexts.fire(case, Event.RIVAL_ENDED, now_ns=now_ns)
+        if not context.attempt.failure:
+            self._contexts.fire(context, Event.RIVAL_ENDED, now_ns=now_ns)
 
     def _repeat_releases(self, sender: GatewayInstance, message: Claim) -> None:
         """Repeat to the other replicas that this gateway has released the claimed clients.
@@ -215,8 +214,8 @@ class Claims(FailoverComponent):
             return ClaimVerdict.GRANTED, claim.epoch
         if record.epoch >= claim.epoch:
             return ClaimVerdict.OUTBID, record.epoch
-        case = self._contexts.being_taken(claim.client)
-        if record.owner != sender.gateway and not (case is not None and case.attempt.released):
+        context = self._contexts.being_taken(claim.client)
+        if record.owner != sender.gateway and not (context is not None and context.attempt.released):
             if self._peers.is_alive(record.owner):
                 # A restarted owner may have released the client to the claimant only, unaware of this copy.
                 self._notices.remind_restarted_owner(record)
@@ -225,13 +224,15 @@ class Claims(FailoverComponent):
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
                 # The claimant does not know this owner, and so has not probed its IKE daemon.
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
-        if case is None:
-            case = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
-        elif case.state in PAST_CLAIM or (case.state is State.CLAIMING and case.attempt.epoch > claim.epoch):
-            return ClaimVerdict.OUTBID, case.attempt.epoch
-        elif case.attempt.promised > claim.epoch and case.attempt.rival not in (None, sender.gateway):
-            return ClaimVerdict.OUTBID, case.attempt.promised
+        if context is None:
+            context = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
+        elif context.state in PAST_CLAIM or (
+            context.state is State.CLAIMING and context.attempt.epoch > claim.epoch
+        ):
+            return ClaimVerdict.OUTBID, context.attempt.epoch
+        elif context.attempt.promised > claim.epoch and context.attempt.rival not in (None, sender.gateway):
+            return ClaimVerdict.OUTBID, context.attempt.promised
         self._numbers.claim_granted(claim, record)
         self._store.raise_ceilings(claim.client, {each.outbound_spi: each.ceiling for each in claim.ceilings})
-        self._yield_to(case, sender.gateway, claim.epoch, now_ns)
+        self._yield_to(context, sender.gateway, claim.epoch, now_ns)
         return ClaimVerdict.GRANTED, claim.epoch

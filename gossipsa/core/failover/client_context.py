@@ -237,8 +237,7 @@ class ClientHandover(msgspec.Struct, eq=False):
 
     # The reclaim.
     is_called: bool = True
-    """False if the target never redirected the client on this IKE_SA, so that this is only a liveness check.
-    """
+    """False for a mere liveness check: the target never redirected the client on this IKE_SA."""
     next_message_id: int = 0
     rival: Rival | None = None
     """The gateway that gets the client if the client does not answer the reclaim."""
@@ -458,8 +457,7 @@ class Installed(msgspec.Struct, gc=False):
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
     unusable: frozenset[int] = frozenset()
-    """Outbound SPIs for which this instance has no lane. Outbound traffic is blocked until they are rekeyed.
-    """
+    """Outbound SPIs for which this instance has no lane. Outbound traffic is blocked until their rekey."""
     rekey_wait_ns: int = 0
     """How long to wait for that rekey before requesting it again."""
     raising: dict[int, tuple[NumberRange, int]] | None = None
@@ -565,16 +563,13 @@ class IkeWindow(msgspec.Struct, gc=False):
     """True if gossipsa restarted and adopted the client without a record, so that it is unknown which
     requests the client has missed."""
     made_up_ns: int | None = None
-    """When such a client was sent the requests that it may have missed. None once it answers the IKE daemon.
-    """
+    """When an adopted client was sent the requests it may have missed. None once it answers."""
     answered: int = 0
     """The client has answered all of the IKE daemon's requests below this message ID."""
     expected: int | None = None
-    """The message ID that the IKE daemon expects according to the record. None once it has accepted a
-    request."""
+    """The message ID that the IKE daemon expects by the record. None once it has accepted a request."""
     ignored: int | None = None
-    """The message ID of the client's last request that the IKE daemon ignored, until it accepts that request.
-    """
+    """The message ID of the client's last request that the IKE daemon ignored, until it is accepted."""
     told_ns: int = 0
     """The time by which the IKE daemon will have reported any request that it is sending now."""
 
@@ -667,8 +662,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     """Another gateway's abandoned redirect, which a reclaim has yet to undo."""
     claims: OthersClaims | None = None
     twin: ClientRecord | None = None
-    """The client's copy, if it could not be installed because an owned client has the same IKE_SA (rule J5).
-    """
+    """The client's copy, if it was not installed because an owned client has its IKE_SA (rule J5)."""
 
     installed: Installed = msgspec.field(default_factory=Installed)
 
@@ -734,8 +728,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     @property
     def is_ours(self) -> bool:
-        """True while this gateway owns the client. That includes the state `activating`, but not `leaving`.
-        """
+        """True while this gateway owns the client. That includes `activating`, but not `leaving`."""
         return self.in_ownership is not None
 
     @property
@@ -761,8 +754,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
             self.in_move = None
 
     def end_ownership(self) -> None:
-        """Discard the ownership state. It is kept across consecutive epochs of this gateway, until this call.
-        """
+        """Discard the ownership state, which is kept across consecutive epochs of this gateway."""
         self.in_ownership = self.ike_window = self.behind = None
         self.whereabouts = OwnershipEvidence()
         self.installed.end_ownership()

@@ -43,8 +43,7 @@ class Due(IntEnum):
     UNTAKEN = auto()
     """used_message_ids.py: retransmit gossipsa's requests that the client has not processed."""
     UNANSWERED = auto()
-    """message_id_sync.py: send a client that does not answer the IKE daemon the requests it may have missed.
-    """
+    """message_id_sync.py: send a silent client the IKE daemon's requests that it may have missed."""
     IGNORED = auto()
     """message_id_sync.py: make the IKE daemon accept a request of the client that it ignores."""
     CEILING = auto()
@@ -90,8 +89,8 @@ class Deadlines:
             found = self._timers.pop_due(now_ns, at_most=1)
             if not found:
                 return
-            due, case = found[0]
-            self._actions[due](case, now_ns)
+            due, context = found[0]
+            self._actions[due](context, now_ns)
 
 
 class ClientContexts:
@@ -100,7 +99,7 @@ class ClientContexts:
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
         self.deadlines = Deadlines()
-        self.deadlines.on(Due.STATE, lambda case, now_ns: self._waited[case.state](case, now_ns))
+        self.deadlines.on(Due.STATE, lambda context, now_ns: self._waited[context.state](context, now_ns))
         self._contexts: dict[ClientId, ClientContext] = {}
         self._changed: dict[ClientId, ClientContext] = {}
         self._remembered: dict[ClientId, None] = {}
@@ -157,15 +156,15 @@ class ClientContexts:
 
     def open(self, client: ClientId) -> ClientContext:
         """Return the client's context, creating it if necessary, and mark it as changed."""
-        case = self._contexts.get(client)
-        if case is None:
-            case = self._contexts[client] = ClientContext(client)
-        self._changed[client] = case
-        return case
+        context = self._contexts.get(client)
+        if context is None:
+            context = self._contexts[client] = ClientContext(client)
+        self._changed[client] = context
+        return context
 
     def ours(self, client: ClientId | None) -> ClientContext | None:
-        case = self._contexts.get(client) if client is not None else None
-        return case if case is not None and case.in_ownership is not None else None
+        context = self._contexts.get(client) if client is not None else None
+        return context if context is not None and context.in_ownership is not None else None
 
     def all_ours(self) -> Iterator[ClientContext]:
         return (self._contexts[owned.record.client] for owned in self._replicator.owned())
@@ -175,7 +174,7 @@ class ClientContexts:
 
     def takeovers(self) -> Iterator[ClientContext]:
         """Iterate over the takeovers, oldest first. Takeovers that end during the iteration are skipped."""
-        return (case for case in tuple(self._takeovers.values()) if case.client in self._takeovers)
+        return (context for context in tuple(self._takeovers.values()) if context.client in self._takeovers)
 
     @property
     def has_takeovers(self) -> bool:
@@ -183,7 +182,7 @@ class ClientContexts:
 
     def moves(self) -> Iterator[ClientContext]:
         """Iterate over the switchovers and reclaims, oldest first. Moves that end meanwhile are skipped."""
-        return (case for case in tuple(self._moves.values()) if case.client in self._moves)
+        return (context for context in tuple(self._moves.values()) if context.client in self._moves)
 
     @property
     def moving(self) -> int:
@@ -196,8 +195,8 @@ class ClientContexts:
         return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
 
     def is_leaving(self, client: ClientId) -> bool:
-        case = self._contexts.get(client)
-        return case is not None and case.is_leaving
+        context = self._contexts.get(client)
+        return context is not None and context.is_leaving
 
     def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
         """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""
@@ -213,14 +212,13 @@ class ClientContexts:
         case.attempt.note_inbound_spis(spis)
 
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
-        """Yield the clients, owned or being taken over, that have an SA with this inbound SPI in the kernel.
-        """
+        """Yield the clients, owned or being taken over, that have this inbound SPI in the kernel."""
         for client in self._replicator.index.all_with_inbound_spi(spi):
             yield client, self._contexts[client].record.state
         for client in self._by_inbound_spi.of(spi):
-            case = self._contexts[client]
-            if case.state in INSTALLED and case.installed.provisional is not None:
-                yield client, case.installed.provisional
+            context = self._contexts[client]
+            if context.state in INSTALLED and context.installed.provisional is not None:
+                yield client, context.installed.provisional
 
     # Starting and ending ownerships, takeovers and moves
 
@@ -257,13 +255,12 @@ class ClientContexts:
         return released
 
     def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> ClientContext:
-        """Interrupt any move, and put the client into `waiting`. The caller sets a timeout or fires an event.
-        """
-        case = self.open(client)
-        self.fire(case, Event.INTERRUPTED, now_ns=now_ns)
-        case.begin_takeover(attempt)
-        self.fire(case, Event.BEGUN, now_ns=now_ns)
-        return case
+        """Interrupt any move, and enter `waiting`. The caller must set a timeout or fire an event."""
+        context = self.open(client)
+        self.fire(context, Event.INTERRUPTED, now_ns=now_ns)
+        context.begin_takeover(attempt)
+        self.fire(context, Event.BEGUN, now_ns=now_ns)
+        return context
 
     def begin_move(self, case: ClientContext, handover: ClientHandover, event: Event, *, now_ns: int) -> None:
         """Start a switchover or a reclaim of a client in the state `ours`."""
@@ -290,46 +287,45 @@ class ClientContexts:
         """Run the current state's timeout action at `until_ns`, unless the state changes first."""
         self.deadlines.set(Due.STATE, case, until_ns)
 
-    def _step(self, case: ClientContext, event: Event) -> bool:
+    def _step(self, context: ClientContext, event: Event) -> bool:
         """Make a transition without running the entry action. Return False if the event is ignored."""
-        before = case.state
+        before = context.state
         after = TRANSITIONS[before].get(event)
         if after is None:
             return False
-        self.deadlines.cancel(Due.STATE, case)
+        self.deadlines.cancel(Due.STATE, context)
         if (left := self._left.get(before)) is not None:
-            left(case)
-        case.enter(after, event)
-        self._changed[case.client] = case
+            left(context)
+        context.enter(after, event)
+        self._changed[context.client] = context
         if before in _COUNTED:
             self.counts[before] -= 1
         if after in _COUNTED:
             self.counts[after] += 1
         if after in IN_TAKEOVER:
-            self._takeovers[case.client] = case
+            self._takeovers[context.client] = context
         else:
-            self._takeovers.pop(case.client, None)
+            self._takeovers.pop(context.client, None)
         if after in IN_MOVE:
-            self._moves[case.client] = case
+            self._moves[context.client] = context
         else:
-            self._moves.pop(case.client, None)
-        if case.in_takeover is not None and after not in IN_TAKEOVER:
-            self.listen(case)
-            self.note_inbound_spis(case)
+            self._moves.pop(context.client, None)
+        if context.in_takeover is not None and after not in IN_TAKEOVER:
+            self.listen(context)
+            self.note_inbound_spis(context)
         return True
 
     def _note_owned(self, owned: OwnedRecord) -> ClientContext:
-        case = self.open(owned.record.client)
-        case.begin_ownership(owned)
-        self._follow_ownership(case)
-        return case
+        context = self.open(owned.record.client)
+        context.begin_ownership(owned)
+        self._follow_ownership(context)
+        return context
 
-    def _follow_ownership(self, case: ClientContext) -> None:
-        """Make the state agree with the ownership. Takeover states ignore both events, and run to their end.
-        """
-        self._changed[case.client] = case
-        self._step(case, Event.OWNED if case.is_ours else Event.DISOWNED)
-        case.end_what_is_over()
+    def _follow_ownership(self, context: ClientContext) -> None:
+        """Make the state agree with the ownership. Takeover states ignore both events, and continue."""
+        self._changed[context.client] = context
+        self._step(context, Event.OWNED if context.is_ours else Event.DISOWNED)
+        context.end_what_is_over()
 
     # Change tracking
 
@@ -339,10 +335,10 @@ class ClientContexts:
 
     def note_copied(self, client: ClientId) -> None:
         """Record that a replica has acknowledged the latest version of an owned client's record."""
-        case = self._contexts[client]
+        context = self._contexts[client]
         # Only rules J1 and J2 wait for this. Skipping all other clients saves time.
-        if case.installed.is_lost or case.installed.raising:
-            self._changed[client] = case
+        if context.installed.is_lost or context.installed.raising:
+            self._changed[client] = context
 
     def changed(self) -> tuple[ClientContext, ...]:
         """Return the contexts that changed since the last call of `take_changed`."""
@@ -369,8 +365,8 @@ class ClientContexts:
     def _forget_oldest(self) -> None:
         client = next(iter(self._remembered))
         del self._remembered[client]
-        case = self._contexts.get(client)
-        if case is not None and case.state is State.KEPT and not case.is_leaving:
+        context = self._contexts.get(client)
+        if context is not None and context.state is State.KEPT and not context.is_leaving:
             del self._contexts[client]
             self._changed.pop(client, None)
-            self.deadlines.cancel(Due.CALL_BACK, case)
+            self.deadlines.cancel(Due.CALL_BACK, context)

@@ -115,8 +115,7 @@ class Conflicts(FailoverComponent):
         return not case.is_ours
 
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
-        """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins the contest.
-        """
+        """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
         case.whereabouts.hear(now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
@@ -135,13 +134,13 @@ class Conflicts(FailoverComponent):
 
     def rival_yielded(self, client: ClientId, gateway: GatewayName, *, now_ns: int) -> None:
         """End a contest because the rival has given the client up, and resume the postponed rekey."""
-        case = self._contexts.ours(client)
-        contest = case.whereabouts.contest if case is not None else None
+        context = self._contexts.ours(client)
+        contest = context.whereabouts.contest if context is not None else None
         # mark: rekey-after-rival-yields
-        if case is not None and contest is not None and contest.rival.gateway == gateway:
+        if context is not None and contest is not None and contest.rival.gateway == gateway:
             # mark: rival-yields
-            self._end_contest(case)
-            self._rekeys.replace_keys(case, now_ns=now_ns)
+            self._end_contest(context)
+            self._rekeys.replace_keys(context, now_ns=now_ns)
 
     def overtake(
         self, case: ClientContext, rival: Rival, *, last_redirect: SentRequest | None = None, now_ns: int
@@ -182,13 +181,13 @@ class Conflicts(FailoverComponent):
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
 
-    def _announce_under_rival_id(self, case: ClientContext, rival: Rival) -> None:
+    def _announce_under_rival_id(self, context: ClientContext, rival: Rival) -> None:
         """Announce the ownership to a rival that knows the client under another ID. Otherwise do nothing."""
         if rival.connection is None:
             return
         if not rival.is_same:
-            case.whereabouts.note_heard_beside(rival.connection.client)
-        ownership = Ownership.under_another_id(rival.connection, case.record)
+            context.whereabouts.note_heard_beside(rival.connection.client)
+        ownership = Ownership.under_another_id(rival.connection, context.record)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def give_up(
@@ -212,53 +211,54 @@ class Conflicts(FailoverComponent):
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
 
     def disown(self, case: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
-        """End the ownership in favour of `successor`, and return the last record. The caller removes the SAs.
-        """
+        """Cede ownership to `successor`, and return the last record. The caller removes the SAs."""
         self._report_yielded(case)
         return self._contexts.disown(case, successor=successor.gateway, now_ns=now_ns)
 
-    def _report_yielded(self, case: ClientContext) -> None:
-        self._outbox.report("client-yielded", client=case.client)
-        self._end_contest(case)
+    def _report_yielded(self, context: ClientContext) -> None:
+        self._outbox.report("client-yielded", client=context.client)
+        self._end_contest(context)
 
-    def _contest(self, case: ClientContext, rival: Rival, now_ns: int) -> None:
+    def _contest(self, context: ClientContext, rival: Rival, now_ns: int) -> None:
         """Start a contest, or update a running one with a rival of a higher epoch."""
-        contest = case.whereabouts.contest
+        contest = context.whereabouts.contest
         if contest is None:
-            self._outbox.report("owner-contested", client=case.client, gateway=rival.gateway)
+            self._outbox.report("owner-contested", client=context.client, gateway=rival.gateway)
             # Postpone the rekey. The client would answer it whichever gateway it uses, and the response would
             # be mistaken for evidence that the client is here.
-            self._rekeys.cancel(case.client)
-            case.whereabouts.contest_with(rival, now_ns)
+            self._rekeys.cancel(context.client)
+            context.whereabouts.contest_with(rival, now_ns)
             # mark: only-one-gateway-yields
             yields_second = rival.is_same and self._me.gateway > rival.gateway
-            self._deadlines.set(Due.CONTEST, case, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0))
+            self._deadlines.set(
+                Due.CONTEST, context, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0)
+            )
         elif contest.rival.epoch < rival.epoch:
-            case.whereabouts.contest_with(rival, contest.since_ns)
+            context.whereabouts.contest_with(rival, contest.since_ns)
 
-    def _yield_silent(self, case: ClientContext, now_ns: int) -> None:
+    def _yield_silent(self, context: ClientContext, now_ns: int) -> None:
         """End a contest that timed out: yield, or check the client first if the rival has another IKE_SA."""
-        contest = case.whereabouts.contest
+        contest = context.whereabouts.contest
         if contest is None:
             return
-        case.whereabouts.end_contest_in_silence()
-        if _has_one_ike_sa(case, contest.rival):
-            self.give_up(case, contest.rival, now_ns=now_ns)
+        context.whereabouts.end_contest_in_silence()
+        if _has_one_ike_sa(context, contest.rival):
+            self.give_up(context, contest.rival, now_ns=now_ns)
         else:
-            self._queue_liveness_check(case, contest.rival)
+            self._queue_liveness_check(context, contest.rival)
 
-    def _queue_liveness_check(self, case: ClientContext, rival: Rival) -> None:
+    def _queue_liveness_check(self, context: ClientContext, rival: Rival) -> None:
         """Queue a liveness check of the client, sent once no takeover is running (rule J3)."""
-        case.whereabouts.queue_check(rival)
-        self._contexts.note_changed(case)
+        context.whereabouts.queue_check(rival)
+        self._contexts.note_changed(context)
 
-    def _end_contest(self, case: ClientContext) -> None:
+    def _end_contest(self, context: ClientContext) -> None:
         """End the contest, if there is one, and cancel its timeout."""
-        case.whereabouts.end_contest()
-        self._deadlines.cancel(Due.CONTEST, case)
+        context.whereabouts.end_contest()
+        self._deadlines.cancel(Due.CONTEST, context)
 
 
-def _has_one_ike_sa(case: ClientContext, rival: Rival) -> bool:
+def _has_one_ike_sa(context: ClientContext, rival: Rival) -> bool:
     """True if the rival uses the same IKE_SA as this gateway, as far as is known.
 
     False if the rival has another connection, or if this gateway has since rekeyed the IKE_SA on which the
@@ -267,11 +267,11 @@ def _has_one_ike_sa(case: ClientContext, rival: Rival) -> bool:
     """
     if rival.connection is not None and not rival.is_same:
         return False
-    earlier = case.record.state.ike_sas[:-1]
+    earlier = context.record.state.ike_sas[:-1]
     # mark: confirmed-updates-compared
     return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
 
 
-def _has_recent_traffic(case: ClientContext, now_ns: int) -> bool:
-    heard_ns = case.whereabouts.heard_ns
+def _has_recent_traffic(context: ClientContext, now_ns: int) -> bool:
+    heard_ns = context.whereabouts.heard_ns
     return heard_ns is not None and now_ns - heard_ns <= RECENT_NS

@@ -58,12 +58,15 @@ class Connections(FailoverComponent):
         self.route_generations = RouteGenerations(shared)
 
     def served_here(self, record: ClientRecord) -> Iterator[ClientContext]:
-        """Yield the owned clients that may have replaced the connection of `record`, or been replaced by it.
-        """
+        """Yield the owned clients that may have replaced `record`'s connection, or been replaced by it."""
         for client in self._replicator.index.of_peer(record.state):
-            case = self._contexts.ours(client)
-            if case is not None and client != record.client and may_be_one(case.record.state, record.state):
-                yield case
+            context = self._contexts.ours(client)
+            if (
+                context is not None
+                and client != record.client
+                and may_be_one(context.record.state, record.state)
+            ):
+                yield context
 
     def look_at_peer(self, case: ClientContext, *, now_ns: int) -> None:
         """Check a new or changed owned client against the stored copies of the same peer (rule J4)."""
@@ -88,14 +91,17 @@ class Connections(FailoverComponent):
 
     def end_twin(self, record: ClientRecord, *, now_ns: int) -> list[ClientContext]:
         """Drop a copy that has an owned client's IKE_SA under another ID, and return the matching clients."""
-        staying = [case for case in self.served_here(record) if case.record.state.shares_ike_sa(record.state)]
-        for case in staying:
-            self._drop_replaced(record, case.record, now_ns)
+        staying = [
+            context
+            for context in self.served_here(record)
+            if context.record.state.shares_ike_sa(record.state)
+        ]
+        for context in staying:
+            self._drop_replaced(record, context.record, now_ns)
         return staying
 
     def tick(self, *, now_ns: int) -> None:
-        """Drop the copies of clients that are being redirected while their peer uses another connection here.
-        """
+        """Drop the copies of clients whose peer uses another connection here during their redirect."""
         if now_ns < self._checked_ns + _INTERVAL_NS:
             return
         self._checked_ns = now_ns
@@ -104,11 +110,11 @@ class Connections(FailoverComponent):
             # mark: several-records-checked
             if record is None or self._had_several(record):
                 continue
-            for case in self.served_here(record):
-                is_heard = case.whereabouts.is_heard_since(since_ns + FRESH_NS)
+            for context in self.served_here(record):
+                is_heard = context.whereabouts.is_heard_since(since_ns + FRESH_NS)
                 # mark: old-connection-forgotten
-                if is_heard and record.client not in case.whereabouts.beside:
-                    self._drop_replaced(record, case.record, now_ns)
+                if is_heard and record.client not in context.whereabouts.beside:
+                    self._drop_replaced(record, context.record, now_ns)
                     break
 
     def spoke(self, case: ClientContext, *, is_new: bool = False, now_ns: int) -> None:
@@ -138,19 +144,19 @@ class Connections(FailoverComponent):
         if known is None or known.epoch != record.epoch or known.peer_keys != peer_keys(record.state):
             self.route_generations.note(record, now_ns=now_ns)
             self._note_networks(record)
-        for case in tuple(self.served_here(record)):
+        for context in tuple(self.served_here(record)):
             # mark: same-connection-two-ids
-            is_same = record.state.shares_ike_sa(case.record.state)
-            if record.client in case.whereabouts.older and not is_same:
+            is_same = record.state.shares_ike_sa(context.record.state)
+            if record.client in context.whereabouts.older and not is_same:
                 if known is None or known.epoch != record.epoch:
                     # The owner has restarted or changed, and may have missed the earlier announcement.
-                    self._announce_replacement(record, case.record)
-            elif is_same or not self.may_both_live(case, record.client):
-                if is_same and record.epoch < case.record.epoch:
-                    self._announce_replacement(record, case.record)
+                    self._announce_replacement(record, context.record)
+            elif is_same or not self.may_both_live(context, record.client):
+                if is_same and record.epoch < context.record.epoch:
+                    self._announce_replacement(record, context.record)
                     continue
                 rival = Rival(record.owner, record.epoch, record.obeyed, RecordVersion.of(record), is_same)
-                self._conflicts.meet(case, rival, now_ns=now_ns)
+                self._conflicts.meet(context, rival, now_ns=now_ns)
         if record.former_owners:
             # This connection has moved. Any that it replaced were handled when it was established.
             return
@@ -181,12 +187,12 @@ class Connections(FailoverComponent):
         """
         if other.obeyed is None or other.connection is not None:
             return
-        case = self._contexts.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
-        if case is not None:
+        context = self._contexts.ours(self._replicator.index.with_ike_sa(other.obeyed.spis))
+        if context is not None:
             # mark: owner-matched-by-ike-sa
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
             rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
-            self._conflicts.meet(case, rival, now_ns=now_ns)
+            self._conflicts.meet(context, rival, now_ns=now_ns)
 
     def is_same(self, case: ClientContext, other: Ownership) -> bool:
         """True if the announced ownership is known to cover this client's IKE_SA under another client ID."""
@@ -210,10 +216,10 @@ class Connections(FailoverComponent):
 
     def claim_if_served(self, record: ClientRecord) -> bool:
         """If an owned client may have replaced this copy's connection, notify its owner and return True."""
-        for case in self.served_here(record):
+        for context in self.served_here(record):
             # mark: owner-told-of-twin
-            if record.client not in case.whereabouts.beside:
-                self._announce_replacement(record, case.record)
+            if record.client not in context.whereabouts.beside:
+                self._announce_replacement(record, context.record)
                 return True
         return False
 
@@ -221,12 +227,12 @@ class Connections(FailoverComponent):
         owner = GatewayInstance(record.owner, record.epoch.boot)
         self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
 
-    def _note_other_connections(self, case: ClientContext, others: tuple[ClientRecord, ...]) -> None:
+    def _note_other_connections(self, context: ClientContext, others: tuple[ClientRecord, ...]) -> None:
         """Remember, once, which other connections of the peer existed when this client arrived."""
-        taken, whereabouts = case.whereabouts.taken, case.whereabouts
+        taken, whereabouts = context.whereabouts.taken, context.whereabouts
         if whereabouts.older or whereabouts.beside:
             return
-        if taken is None and case.installed.found_ns is None and case.record.found_ike_sa is None:
+        if taken is None and context.installed.found_ns is None and context.record.found_ike_sa is None:
             whereabouts.note_older(other.client for other in others)
         if taken is not None:
             whereabouts.note_beside(other.client for other in others if other.epoch.boot == taken.epoch.boot)
@@ -237,8 +243,7 @@ class Connections(FailoverComponent):
         return tuple(other for other in others if may_be_one(other.state, record.state)) if others else ()
 
     def _is_replaced_by(self, old: ClientRecord, new: ClientRecord) -> bool:
-        """True if `new` makes `old` obsolete. The owner of `old` is suspected, dead, restarted or has left.
-        """
+        """True if `new` makes `old` obsolete. The owner of `old` is suspected, dead, restarted or gone."""
         # mark: left-owner-record-kept
         if self._peers.has_left(old.owner) and old.state.shares_ike_sa(new.state):
             # Two IKE daemons have this IKE_SA, and the client may be using the other one. Its gateway needs
@@ -258,8 +263,7 @@ class Connections(FailoverComponent):
         return self._peers.holder(record.owner) == owner and self._peers.is_alive(record.owner)
 
     def _drop_replaced(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
-        """Drop a replaced copy. If this gateway owns the replacement, tell the other replicas to drop it too.
-        """
+        """Drop a replaced copy. If its replacement is owned here, tell the other replicas to do so too."""
         self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
         if new.owner != self._me.gateway and new.state.shares_ike_sa(old.state):
             self._takeovers.leave_to_twin(old.client, new.owner, RecordVersion.of(new))

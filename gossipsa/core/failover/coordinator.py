@@ -66,15 +66,15 @@ class Coordinator(FailoverComponent):
 
     def state_of(self, client: ClientId) -> State | None:
         """Return the client's takeover state, or None if it is not being taken over."""
-        case = self._contexts.being_taken(client)
-        if case is None:
+        context = self._contexts.being_taken(client)
+        if context is None:
             return State.WAITING if client in self._dead_gateways else None
-        return case.state
+        return context.state
 
     def states(self) -> Iterator[tuple[ClientId, State]]:
         """Yield every client that is being taken over or waits for its turn, with its state."""
-        for case in self._contexts.takeovers():
-            yield case.client, case.state
+        for context in self._contexts.takeovers():
+            yield context.client, context.state
         for client in self._dead_gateways:
             if self._contexts.being_taken(client) is None:
                 yield client, State.WAITING
@@ -84,7 +84,9 @@ class Coordinator(FailoverComponent):
 
         Clients that have been held are left out, because their takeover has already failed once.
         """
-        begun = {case.client: case.attempt.held_until_ns is None for case in self._contexts.takeovers()}
+        begun = {
+            context.client: context.attempt.held_until_ns is None for context in self._contexts.takeovers()
+        }
         clients = [client for client, is_untried in begun.items() if is_untried]
         copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
         copies += self._dead_gateways.unbegun_copies(but=begun)
@@ -97,9 +99,9 @@ class Coordinator(FailoverComponent):
 
     def count_states(self) -> Counter[State]:
         """Count the takeovers of stored copies by state, without visiting those that have not begun."""
-        begun = [case for case in self._contexts.takeovers() if case.client in self._store]
-        counts = Counter(case.state for case in begun)
-        by_owner = Counter(case.attempt.owner for case in begun)
+        begun = [context for context in self._contexts.takeovers() if context.client in self._store]
+        counts = Counter(context.state for context in begun)
+        by_owner = Counter(context.attempt.owner for context in begun)
         counts[State.WAITING] += self._dead_gateways.count_unbegun(by_owner)
         return counts
 
@@ -116,8 +118,7 @@ class Coordinator(FailoverComponent):
         )
 
     def tick(self, *, now_ns: int) -> None:
-        """Send due liveness probes, and begin and claim the clients whose turn has come. Safe to call early.
-        """
+        """Send due liveness probes, and claim the clients whose turn has come. Safe to call early."""
         for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, now_ns=now_ns):
             record = self._store.get(client) if self._contexts.being_taken(client) is None else None
             if record is not None:
@@ -142,10 +143,10 @@ class Coordinator(FailoverComponent):
         """
         self._is_leaving = True
         self._dead_gateways.forget_all()
-        for case in self._contexts.takeovers():
+        for context in self._contexts.takeovers():
             # mark: leaving-ends-takeovers
-            if case.state is not State.ACTIVATING:
-                self.takeovers.superseded(case.client, None, now_ns=now_ns)
+            if context.state is not State.ACTIVATING:
+                self.takeovers.superseded(context.client, None, now_ns=now_ns)
 
     def gateway_suspected(self, name: GatewayName, *, now_ns: int) -> None:
         """Start probing a suspected gateway's IKE daemon, if its clients may have to be taken over."""
@@ -160,31 +161,33 @@ class Coordinator(FailoverComponent):
             self.tick(now_ns=now_ns)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
-        """Abort the takeovers of a gateway that is alive after all, except those that are past `installing`.
+        """Abort the takeovers of a gateway that is alive after all, unless a redirect has been sent.
 
         The owner is told at once which of its clients have been redirected. It can then reclaim them even if
         this gateway dies before it reports the outcome.
         """
         self._dead_gateways.forget(name)
         idle = []
-        for case in self._contexts.takeovers():
-            attempt = case.attempt
+        for context in self._contexts.takeovers():
+            attempt = context.attempt
             if attempt.owner != name or attempt.released or attempt.consented:
                 continue
-            if case.state in _IDLE:
-                idle.append(case.client)
+            if context.state in _IDLE:
+                idle.append(context.client)
                 continue
-            may_obey = case.state is State.REDIRECTING or (case.state is State.REMOVING and not attempt.over)
+            may_obey = context.state is State.REDIRECTING or (
+                context.state is State.REMOVING and not attempt.over
+            )
             if may_obey and attempt.redirect is not None:
-                self._notices.tell_of_call(case, name, OfferOutcome.CALLED)
-            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+                self._notices.tell_of_call(context, name, OfferOutcome.CALLED)
+            self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
 
     def _leave_to_living_owner(self, client: ClientId, now_ns: int) -> None:
-        case = self._contexts.being_taken(client)
-        is_idle = case is not None and case.state in _IDLE and not case.attempt.released
-        if case is not None and is_idle and self._peers.is_live(case.attempt.owner):
-            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+        context = self._contexts.being_taken(client)
+        is_idle = context is not None and context.state in _IDLE and not context.attempt.released
+        if context is not None and is_idle and self._peers.is_live(context.attempt.owner):
+            self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
         """Handle a gateway that left the mesh. Its clients stay with it, even if it was suspected before."""
@@ -226,35 +229,36 @@ class Coordinator(FailoverComponent):
         No other gateway can reach those clients, so there is no reason to wait for nearer replicas.
         """
         self._dead_gateways.order_anew()
-        idle = [case.client for case in self._contexts.takeovers() if case.state in _IDLE]
+        idle = [context.client for context in self._contexts.takeovers() if context.state in _IDLE]
         idle.sort(key=self._store.activity, reverse=True)
         self._backlog.begin(partial(self._take_with_address, address), idle, now_ns=now_ns)
 
     def _take_with_address(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
-        case, kept = self._contexts.being_taken(client), self._store.peek(client)
-        if case is None or kept is None or kept.address != address:
+        context, kept = self._contexts.being_taken(client), self._store.peek(client)
+        if context is None or kept is None or kept.address != address:
             return
-        if case.state is State.WAITING:
-            self.takeovers.take_turn(case, now_ns)
-        elif case.state in _IDLE:
-            self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
+        if context.state is State.WAITING:
+            self.takeovers.take_turn(context, now_ns)
+        elif context.state in _IDLE:
+            self._contexts.fire(context, Event.RETRY_DUE, now_ns=now_ns)
 
     def address_left(self, address: IpAddress, *, now_ns: int) -> None:
-        """Abort the redirects from an address that was lost or could not be added, so that its next holder
-        need not wait."""
-        for case in self._contexts.takeovers():
-            redirect = case.attempt.redirect
+        """Abort the redirects from an address that was lost or could not be added.
+
+        They cannot reach the client, and the address's next holder would have to wait for them.
+        """
+        for context in self._contexts.takeovers():
+            redirect = context.attempt.redirect
             # mark: refused-address-ends-redirects
-            if case.state is State.REDIRECTING and redirect and redirect.local.address == address:
-                self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            if context.state is State.REDIRECTING and redirect and redirect.local.address == address:
+                self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
 
     # Releases, tickets and offers
 
     def hear_release(
         self, sender: GatewayInstance, versions: tuple[RecordVersion, ...], *, now_ns: int
     ) -> None:
-        """Take over clients that their owner has released, for example after a restart. It need not be dead.
-        """
+        """Take over clients that their live owner has released, for example after a restart."""
         # mark: leaving-starts-no-takeover
         if self._is_leaving:
             return
@@ -262,8 +266,10 @@ class Coordinator(FailoverComponent):
             record = self._store.get(version.client)
             if record is None or record.owner != sender.gateway or record.epoch > version.epoch:
                 continue
-            case = self._contexts.being_taken(version.client) or self.takeovers.begin(record, now_ns=now_ns)
-            self.takeovers.released(case, now_ns=now_ns)
+            context = self._contexts.being_taken(version.client) or self.takeovers.begin(
+                record, now_ns=now_ns
+            )
+            self.takeovers.released(context, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Handle a record from a client's ticket, which is already in the store.
@@ -303,10 +309,10 @@ class Coordinator(FailoverComponent):
 
     def _accept(self, sender: GatewayInstance, offer: Offer, now_ns: int) -> bool:
         """Begin a switchover, or confirm a repeated offer. Return False to refuse the offer."""
-        case = self._contexts.being_taken(offer.client)
-        if case is not None:
+        context = self._contexts.being_taken(offer.client)
+        if context is not None:
             # mark: consented-takeover-checked
-            return case.attempt.consented and case.attempt.base == offer.epoch
+            return context.attempt.consented and context.attempt.base == offer.epoch
         record = self._store.get(offer.client)
         if (
             record is None
@@ -321,18 +327,18 @@ class Coordinator(FailoverComponent):
 
     def _in_flight(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
         """Return the client's context if its takeover under `epoch` is still in progress."""
-        case = self._contexts.being_taken(client)
-        return case if case is not None and case.attempt.epoch == epoch else None
+        context = self._contexts.being_taken(client)
+        return context if context is not None and context.attempt.epoch == epoch else None
 
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
-        if (case := self._in_flight(client, epoch)) is not None:
-            if case.state is State.ACTIVATING:
-                case.installed.late_install_done()
-            self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
+        if (context := self._in_flight(client, epoch)) is not None:
+            if context.state is State.ACTIVATING:
+                context.installed.late_install_done()
+            self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
-        if (case := self._in_flight(client, epoch)) is not None:
-            self._contexts.fire(case, Event.ACTIVATED, now_ns=now_ns)
+        if (context := self._in_flight(client, epoch)) is not None:
+            self._contexts.fire(context, Event.ACTIVATED, now_ns=now_ns)
 
     def removed(
         self, client: ClientId, epoch: Epoch, counters: tuple[SaCounters, ...], *, now_ns: int
@@ -342,11 +348,11 @@ class Coordinator(FailoverComponent):
         # windows of a later installation.
         # mark: counters-kept-after-removal
         self._store.received_here(client, counters)
-        case = self._contexts.being_taken(client)
-        if case is None:
+        context = self._contexts.being_taken(client)
+        if context is None:
             return
-        attempt, provisional = case.attempt, case.installed.provisional
-        if counters and case.state is State.ACTIVATING and provisional is not None:
+        attempt, provisional = context.attempt, context.installed.provisional
+        if counters and context.state is State.ACTIVATING and provisional is not None:
             # The SAs are being reinstalled. The new ones must reject what the old ones have received.
             self._outbox.do(CloseWindow(client=client, state=provisional, counters=counters))
         elif counters and attempt.with_address and self._peers.is_alive(attempt.owner):
@@ -356,7 +362,7 @@ class Coordinator(FailoverComponent):
             update = CounterUpdate(client=client, epoch=attempt.base, counters=counters)
             self._notices.close_windows(attempt.owner, update)
         if attempt.epoch == epoch:
-            self._contexts.fire(case, Event.REMOVED, now_ns=now_ns)
+            self._contexts.fire(context, Event.REMOVED, now_ns=now_ns)
 
     def failed(self, client: ClientId, epoch: Epoch, reason: str, *, now_ns: int) -> bool:
         """Handle a failed effect, which may belong to a takeover.
@@ -364,11 +370,11 @@ class Coordinator(FailoverComponent):
         Returns:
             True if the client has already answered, but its late installation has not completed.
         """
-        case = self._in_flight(client, epoch)
-        if case is None:
+        context = self._in_flight(client, epoch)
+        if context is None:
             return False
-        is_missing = case.installed.is_late and case.state is State.ACTIVATING
-        self.takeovers.failed(case, reason, now_ns=now_ns)
+        is_missing = context.installed.is_late and context.state is State.ACTIVATING
+        self.takeovers.failed(context, reason, now_ns=now_ns)
         return is_missing
 
     def ike_daemon_began_anew(self) -> None:
@@ -376,10 +382,10 @@ class Coordinator(FailoverComponent):
 
         The kernel still has their SAs, so the takeovers continue. Each client is restored after activation.
         """
-        for case in self._contexts.takeovers():
-            if case.state is State.REDIRECTING:
+        for context in self._contexts.takeovers():
+            if context.state is State.REDIRECTING:
                 # mark: lost-by-ike-daemon
-                case.installed.ike_daemon_restarted()
+                context.installed.ike_daemon_restarted()
 
     # IKE messages from clients
 
@@ -394,28 +400,28 @@ class Coordinator(FailoverComponent):
         """
         answered, spis = [], IkeSpis(header.spi_i, header.spi_r)
         self.takeovers.late_rekeys.ike_received(spis, data, now_ns=now_ns)
-        for case in self._contexts.listening_on(spis):
-            redirect = case.attempt.redirect
+        for context in self._contexts.listening_on(spis):
+            redirect = context.attempt.redirect
             if not header.is_response:
-                self._handle_request(case, header, data, source, now_ns)
-            elif case.state is State.REDIRECTING and redirect is not None:
+                self._handle_request(context, header, data, source, now_ns)
+            elif context.state is State.REDIRECTING and redirect is not None:
                 if redirect.hear(data):
                     redirect.remote = source
-                    self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
-                    answered.append(case)
+                    self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
+                    answered.append(context)
                 elif redirect.refusal is not None:
-                    self._contexts.fire(case, Event.REFUSED, now_ns=now_ns)
+                    self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
         return answered
 
     def _handle_request(
-        self, case: ClientContext, header: Header, data: bytes, source: Endpoint, now_ns: int
+        self, context: ClientContext, header: Header, data: bytes, source: Endpoint, now_ns: int
     ) -> None:
-        attempt, record = case.attempt, self._store.get(case.client)
+        attempt, record = context.attempt, self._store.get(context.client)
         if record is None or not is_recent_request(header, data, record.state.ike_sa):
             return
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
-        self._contexts.fire(case, Event.CLIENT_SPOKE, now_ns=now_ns)
+        self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
             self.takeovers.call_now(record.state.ike_sa.spis, now_ns=now_ns)

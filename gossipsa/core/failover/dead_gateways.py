@@ -91,8 +91,7 @@ class DeadGateways(FailoverComponent):
         )
 
     def suspected(self, name: GatewayName) -> bool:
-        """Start probing a suspected gateway. Return False if probes already run, or it has no clients to
-        take."""
+        """Start probing a suspected gateway. Return False if probes already run or are not needed."""
         if name in self._gateways or not self._may_have_clients_of(name):
             return False
         self._watch(name)
@@ -114,8 +113,7 @@ class DeadGateways(FailoverComponent):
         return name in self._gateways and not self._gateways[name].begun
 
     def order_anew(self) -> None:
-        """Recompute the takeover order, because a nearer replica has failed or a service address has moved.
-        """
+        """Recompute the takeover order, after a replica has failed or a service address has moved."""
         for dead in self._gateways.values():
             dead.unbegun.order_anew()
 
@@ -135,8 +133,7 @@ class DeadGateways(FailoverComponent):
         return dead is not None
 
     def tick(self, *, room: int, now_ns: int) -> Iterator[ClientId]:
-        """Send and evaluate probes, and yield the clients whose turn has come, up to `room` for each gateway.
-        """
+        """Send and evaluate probes, and yield the clients whose turn has come, up to `room` per gateway."""
         for name, dead in tuple(self._gateways.items()):
             if dead.begun:
                 yield from dead.unbegun.take(min(room, _BEGUN_AT_ONCE), now_ns=now_ns)
@@ -163,8 +160,7 @@ class DeadGateways(FailoverComponent):
         return earliest(*[dead.unbegun.next_due_ns() for dead in self._gateways.values()])
 
     def _may_have_clients_of(self, name: GatewayName) -> bool:
-        """True if this gateway has copies of the gateway's clients, or expects clients with tickets from it.
-        """
+        """True if there are copies of the gateway's clients, or its clients may arrive with tickets."""
         return self._store.has_any_of(name) or self._awaits_clients_of(name)
 
     def _watch(self, name: GatewayName) -> None:
@@ -205,8 +201,7 @@ class DeadGateways(FailoverComponent):
             self._report_ineligible(name, Counter(map(IneligibleReason.of, self._store.obstacles_of(name))))
 
     def _report_ineligible(self, name: GatewayName, counts: Counter[str]) -> None:
-        """Report the clients that this gateway cannot serve. They are held for another replica or the owner.
-        """
+        """Report the clients that cannot be served here. They are held for another replica or the owner."""
         if counts:
             self._outbox.report(
                 "clients-left-behind", gateway=name, count=counts.total(), detail=summarise(counts)
@@ -306,7 +301,7 @@ class IkeLiveness:
 
     def hear_answer(self, address: IpAddress, *, now_ns: int) -> None:
         if address not in self._addresses:
-            # This answers a probe that another component sent.
+            # This address is not being probed.
             return
         self._answered_ns = now_ns
         self._first_unanswered_ns = None

@@ -80,7 +80,7 @@ class Installs(FailoverComponent):
             self._install_sas(case, record, state)
         return True
 
-    def _check_inbound_spis(self, case: ClientContext, state: ClientState) -> None:
+    def _check_inbound_spis(self, context: ClientContext, state: ClientState) -> None:
         """Check that no other client at the same local address uses one of these inbound SPIs.
 
         Each charon draws its SPIs independently from 2^28 values, so collisions occur among some thousands of
@@ -93,7 +93,7 @@ class Installs(FailoverComponent):
         """
         for child in state.children:
             for client, other in self._contexts.states_with_inbound_spi(child.inbound_spi):
-                if client != case.client and other.ike_sa.local.address == state.ike_sa.local.address:
+                if client != context.client and other.ike_sa.local.address == state.ike_sa.local.address:
                     raise CallerError(
                         f"another client on this gateway already uses inbound SPI {child.inbound_spi:08x}"
                     )
@@ -144,49 +144,48 @@ class Installs(FailoverComponent):
             )
         )
 
-    def _catch_up(self, case: ClientContext, newest: ClientRecord) -> None:
-        """Install a client after its response, if that was deferred or its CHILD_SAs or address have changed.
-        """
-        attempt, installed = case.attempt, case.installed
+    def _catch_up(self, context: ClientContext, newest: ClientRecord) -> None:
+        """Install a client after its response, if that was deferred or its CHILD_SAs or address changed."""
+        attempt, installed = context.attempt, context.installed
         assert attempt.record is not None
         assert attempt.redirect is not None
         record = attempt.record
         # mark: newest-children-installed
         if newest.state.children != record.state.children:
-            record = self._rekeyed(case, record, newest)
+            record = self._rekeyed(context, record, newest)
         state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
         if state != installed.provisional:
             if installed.provisional is not None:
                 # These SAs have sent nothing, so their sequence numbers can be used for the new ones.
                 self._outbox.do(
-                    RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
+                    RemoveClient(client=context.client, epoch=attempt.epoch, state=installed.provisional)
                 )
             # mark: late-install-failed
             installed.install_late()
-            self._install_sas(case, record, state)
+            self._install_sas(context, record, state)
 
     # mark: late-rekey-applied
-    def _rekeyed(self, case: ClientContext, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
+    def _rekeyed(self, context: ClientContext, record: ClientRecord, newest: ClientRecord) -> ClientRecord:
         """Return the record to install for a client that rekeyed with its owner during the redirect.
 
         That is `newest`, unless the IKE_SA has changed too, or a switchover lacks lanes for the new keys. An
         owner that was wrongly declared dead has normally granted such lanes. A key without a lane is replaced
         before anything is sent.
         """
-        attempt = case.attempt
+        attempt = context.attempt
         ranges = self._numbers.free_ranges(newest)
         lacks_numbers = attempt.consented and len(ranges) < len(newest.keys)
         if lacks_numbers or newest.state.ike_sa.spis != record.state.ike_sa.spis:
             # This race remains open: see handovers.py.
-            self._outbox.report("handover-out-of-step", client=case.client, gateway=attempt.owner)
+            self._outbox.report("handover-out-of-step", client=context.client, gateway=attempt.owner)
             return record
-        self._outbox.report("handover-caught-up", client=case.client, gateway=attempt.owner)
+        self._outbox.report("handover-caught-up", client=context.client, gateway=attempt.owner)
         attempt.use_numbers(ranges)
         return newest
 
-    def _install_sas(self, case: ClientContext, record: ClientRecord, state: ClientState) -> None:
+    def _install_sas(self, context: ClientContext, record: ClientRecord, state: ClientState) -> None:
         """Emit `InstallClient`. `state` is the record's state with the endpoints to use on this gateway."""
-        attempt, numbers = case.attempt, []
+        attempt, numbers = context.attempt, []
         for child in state.children:
             counters = record.counters_of(child.outbound_spi)
             mine = attempt.ranges.get(child.outbound_spi)
@@ -202,12 +201,12 @@ class Installs(FailoverComponent):
                     window_bitmap=counters.window_bitmap if counters else (),
                 )
             )
-        case.installed.install(state)
-        self._contexts.note_inbound_spis(case, *(child.inbound_spi for child in state.children))
+        context.installed.install(state)
+        self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in state.children))
         attempt.use_record(record)
         self._outbox.do(
             InstallClient(
-                client=case.client,
+                client=context.client,
                 epoch=attempt.epoch,
                 state=state,
                 numbers=tuple(numbers),
@@ -263,24 +262,24 @@ class Removals(FailoverComponent):
 
     def succeeded(self, client: ClientId, owner: Rival) -> None:
         """Send a released client's last counters to its new owner, now or when the removal has finished."""
-        case = self._contexts.get(client)
-        if case is None or (released := case.installed.take_released()) is None:
+        context = self._contexts.get(client)
+        if context is None or (released := context.installed.take_released()) is None:
             return
-        self._contexts.note_changed(case)
+        self._contexts.note_changed(context)
         # mark: owner-told-of-release
         if owner.epoch < released.epoch:
             # This gateway had taken the client from that owner, and no other gateway can tell it so.
             next_id = released.next_message_id
             self._notices.tell_owner(owner.gateway, client, owner.epoch, OfferOutcome.GAVE_UP, next_id)
         if released.counters is None:
-            self._await_numbers(case, owner)
+            self._await_numbers(context, owner)
         else:
             # mark: windows-closed-after-address-move
             self._close_windows(client, owner, released.counters)
 
-    def _await_numbers(self, case: ClientContext, successor: Rival) -> None:
-        self._count += case.installed.successor is None
-        case.installed.leave_to(successor)
+    def _await_numbers(self, context: ClientContext, successor: Rival) -> None:
+        self._count += context.installed.successor is None
+        context.installed.leave_to(successor)
 
     def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
         if counters:

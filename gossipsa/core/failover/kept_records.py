@@ -61,14 +61,14 @@ class KeptRecords(FailoverComponent):
             if self._me not in record.replicas:
                 # The copy and its lanes were meant for an earlier instance of this gateway (rule R2).
                 continue
-            case = self._contexts.ours(record.client)
-            if case is not None:
-                if record.epoch < case.record.epoch:
+            context = self._contexts.ours(record.client)
+            if context is not None:
+                if record.epoch < context.record.epoch:
                     self._announcer.tell(sender.gateway, record.client)
-                    self._takeovers.late_rekeys.hear_of_record(case, record, now_ns=now_ns)
+                    self._takeovers.late_rekeys.hear_of_record(context, record, now_ns=now_ns)
                     continue
                 rival = Rival(sender.gateway, record.epoch, record.obeyed)
-                if not self._conflicts.meet(case, rival, now_ns=now_ns):
+                if not self._conflicts.meet(context, rival, now_ns=now_ns):
                     continue
             newer = self._keep(sender, copy, now_ns)
             if newer is not None:
@@ -135,7 +135,11 @@ class KeptRecords(FailoverComponent):
 
     def hear_announcement(self, sender: GatewayInstance, message: AnnounceOwnership, *, now_ns: int) -> None:
         """Handle announcements from owners or their replicas, and acknowledge the accepted ones."""
-        obeyed = [ownership for ownership in message.ownerships if self._apply_announcement(sender, ownership, now_ns)]
+        obeyed = [
+            ownership
+            for ownership in message.ownerships
+            if self._apply_announcement(sender, ownership, now_ns)
+        ]
         if obeyed:
             self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
 
@@ -169,12 +173,12 @@ class KeptRecords(FailoverComponent):
         if ownership.owner != self._me.gateway and self._peers.holder(ownership.owner) is None:
             # The named owner is unknown, so this gateway can neither answer it nor yield to it.
             return False
-        case = self._contexts.ours(ownership.client)
-        if case is not None and not self._yields(case, sender, ownership, now_ns):
+        context = self._contexts.ours(ownership.client)
+        if context is not None and not self._yields(context, sender, ownership, now_ns):
             return False
         if ownership.owner == self._me.gateway:
             return False
-        if case is None and ownership.owner == sender.gateway:
+        if context is None and ownership.owner == sender.gateway:
             self._connections.hear_of_ike_sa(ownership, now_ns=now_ns)
         record = self._store.peek(ownership.client)
         if ownership.owner != sender.gateway:
@@ -198,7 +202,7 @@ class KeptRecords(FailoverComponent):
         self._outbox.send(to, AnnounceOwnership(ownerships=(Ownership.of(record.unpack()),)))
 
     def _yields(
-        self, case: ClientContext, sender: GatewayInstance, ownership: Ownership, now_ns: int
+        self, context: ClientContext, sender: GatewayInstance, ownership: Ownership, now_ns: int
     ) -> bool:
         """Handle an announcement about an owned client. Return True if this gateway gave the client up."""
         rival = Rival(
@@ -206,27 +210,27 @@ class KeptRecords(FailoverComponent):
             ownership.epoch,
             ownership.obeyed,
             ownership.connection,
-            is_same=self._connections.is_same(case, ownership),
+            is_same=self._connections.is_same(context, ownership),
         )
         if ownership.owner == self._me.gateway:
             # A replica reports an epoch of this gateway, perhaps of an earlier instance. Stay above it.
-            if case.record.epoch < ownership.epoch:
-                self._conflicts.overtake(case, rival, now_ns=now_ns)
+            if context.record.epoch < ownership.epoch:
+                self._conflicts.overtake(context, rival, now_ns=now_ns)
             return False
         if (
             ownership.connection is not None
             and not rival.is_same
             # The peer may be using both connections.
             # mark: site-connections-both-kept
-            and self._connections.may_both_live(case, ownership.connection.client)
+            and self._connections.may_both_live(context, ownership.connection.client)
         ):
             return False
-        if case.record.epoch > ownership.epoch:
+        if context.record.epoch > ownership.epoch:
             # The announcement is stale. Correct the named owner, and the replica that may have relayed it.
             for name in dict.fromkeys((ownership.owner, sender.gateway)):
                 self._announcer.tell(name, ownership.client)
             return False
-        return self._conflicts.meet(case, rival, now_ns=now_ns)
+        return self._conflicts.meet(context, rival, now_ns=now_ns)
 
     def _succeeded(self, client: ClientId, owner: Rival) -> None:
         """Record a client's new owner, in case this gateway has released that client."""

@@ -78,41 +78,41 @@ class LateRekeys(FailoverComponent):
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Send the probe on this IKE_SA, if one was waiting for the path to the client to open."""
-        if (case := self._contexts.ours(self._clients.get(spis))) is not None:
-            self._send(case, now_ns)
+        if (context := self._contexts.ours(self._clients.get(spis))) is not None:
+            self._send(context, now_ns)
 
     def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
         """Reinstall a client if the message is its response to a probe."""
-        case = self._contexts.ours(self._clients.get(spis))
-        if case is None or not self._probes[case.client].redirect.hear(data):
+        context = self._contexts.ours(self._clients.get(spis))
+        if context is None or not self._probes[context.client].redirect.hear(data):
             return
-        probe = self._end(case)
-        if case.in_takeover is None:
+        probe = self._end(context)
+        if context.in_takeover is None:
             # mark: reinstalled-after-late-rekey
-            self._reinstall(case, probe, now_ns)
+            self._reinstall(context, probe, now_ns)
 
-    def _send(self, case: ClientContext, now_ns: int) -> None:
-        if case.client not in self._probes:
+    def _send(self, context: ClientContext, now_ns: int) -> None:
+        if context.client not in self._probes:
             return
-        redirect = self._probes[case.client].redirect
-        if case.is_ours:
-            redirect.remote = case.remote
-        sending = redirect.next_sending() if case.is_ours else None
+        redirect = self._probes[context.client].redirect
+        if context.is_ours:
+            redirect.remote = context.remote
+        sending = redirect.next_sending() if context.is_ours else None
         if sending is None:
-            self._end(case)
+            self._end(context)
             return
         requests, wait_ns = sending
         for effect in redirect.as_effects(requests):
             self._outbox.do(effect)
-        self._deadlines.set(Due.LATE_REKEY, case, now_ns + wait_ns)
+        self._deadlines.set(Due.LATE_REKEY, context, now_ns + wait_ns)
 
-    def _end(self, case: ClientContext) -> _Probe:
-        probe = self._probes.pop(case.client)
+    def _end(self, context: ClientContext) -> _Probe:
+        probe = self._probes.pop(context.client)
         del self._clients[probe.redirect.spis]
-        self._deadlines.cancel(Due.LATE_REKEY, case)
+        self._deadlines.cancel(Due.LATE_REKEY, context)
         return probe
 
-    def _reinstall(self, case: ClientContext, probe: _Probe, now_ns: int) -> None:
+    def _reinstall(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
         """Release an owned client, and take it over again with the former owner's SAs.
 
         Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
@@ -121,11 +121,11 @@ class LateRekeys(FailoverComponent):
         redirect = probe.redirect
         self._outbox.report(
             "client-ahead",
-            client=case.client,
+            client=context.client,
             gateway=probe.record.owner,
             detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
-        ours = self._contexts.disown(case, is_released=True)
+        ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
         self._store.put(RecordCopy(record=_with_sas_of(ours, probe)))
         record = self._store.get(ours.client)
@@ -133,7 +133,7 @@ class LateRekeys(FailoverComponent):
         attempt = Attempt.after_late_rekey(record, redirect)
         self._numbers.choose(attempt, record)
         self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
-        self._contexts.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
+        self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:

@@ -42,8 +42,7 @@ class Notices:
     def tell_owner(
         self, to: GatewayName, client: ClientId, epoch: Epoch, outcome: OfferOutcome, next_message_id: int = 0
     ) -> None:
-        """Report the outcome of an offer or a takeover to the client's owner. `epoch` is the owner's epoch.
-        """
+        """Report the outcome of an offer or a takeover to the client's owner. `epoch` is the owner's."""
         answer = OfferAnswer(client=client, epoch=epoch, outcome=outcome, next_message_id=next_message_id)
         self._answers.setdefault(to, []).append(answer)
 

@@ -52,21 +52,20 @@ class TakerNumbers(FailoverComponent):
         Args:
             record: the local copy, before its ceilings are raised to those of the claim.
         """
-        case = self._contexts.open(claim.client)
-        claims = case.claims
+        context = self._contexts.open(claim.client)
+        claims = context.claims
         if claims is None or not _claims_explain_ceilings(claims, record):
-            claims = case.begin_claims(record)
+            claims = context.begin_claims(record)
         claims.add(claim.epoch, {entry.outbound_spi: entry.ceiling for entry in claim.ceilings})
 
     def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
         """Stop counting a claim's ceilings. The client did not answer, so the claimant sent no ESP."""
-        case = self._contexts.get(client)
-        if case is not None and case.claims is not None:
-            case.claims.end(epoch)
+        context = self._contexts.get(client)
+        if context is not None and context.claims is not None:
+            context.claims.end(epoch)
 
     def choose(self, attempt: Attempt, record: ClientRecord) -> bool:
-        """Give the attempt a new epoch and its sequence numbers. Return False if some key has no usable lane.
-        """
+        """Give the attempt a new epoch and sequence numbers. Return False if a key has no usable lane."""
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
@@ -93,10 +92,14 @@ class TakerNumbers(FailoverComponent):
         Keys without a usable lane are left out.
         """
         ranges = {}
-        case = self._contexts.get(record.client)
-        if case is not None and case.claims is not None and not _claims_explain_ceilings(case.claims, record):
-            case.forget_claims()
-        claims = case.claims if case is not None else None
+        context = self._contexts.get(record.client)
+        if (
+            context is not None
+            and context.claims is not None
+            and not _claims_explain_ceilings(context.claims, record)
+        ):
+            context.forget_claims()
+        claims = context.claims if context is not None else None
         for key in record.keys:
             counters = record.counters_of(key.outbound_spi)
             ceiling = key.ceiling if claims is None else _effective_ceiling(claims, key.outbound_spi)
@@ -139,15 +142,15 @@ class RaisedCeilings(FailoverComponent):
 
         An SA that sends in a lane and has not stopped yet also moves to the next range.
         """
-        case = self._owner_of(event.outbound_spi, event.destination)
-        if case is None:
+        context = self._owner_of(event.outbound_spi, event.destination)
+        if context is None:
             return
-        record = case.record
+        record = context.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         self._outbox.do(RekeyChild(client=record.client, state=record.state, outbound_spi=event.outbound_spi))
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
-            self._go_above(case, event.outbound_spi, ceiling, now_ns)
+            self._go_above(context, event.outbound_spi, ceiling, now_ns)
 
     def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """Move all keys above the numbers that a switchover's target may have used in its first range."""
@@ -176,12 +179,12 @@ class RaisedCeilings(FailoverComponent):
         else:
             self._deadlines.cancel(Due.CEILING, case)
 
-    def _go_above(self, case: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
+    def _go_above(self, context: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
         """Raise a key's ceiling to the end of this instance's first range above `above`.
 
         `use_known` later gives the range to the kernel. Return False if there is no such range.
         """
-        record, raising = case.record, case.installed.raising or {}
+        record, raising = context.record, context.installed.raising or {}
         if outbound_spi in raising:
             return True
         key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
@@ -191,8 +194,8 @@ class RaisedCeilings(FailoverComponent):
             self._outbox.report("no-lane", client=record.client)
             return False
         self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
-        case.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
-        self._contexts.note_changed(case)
+        context.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
+        self._contexts.note_changed(context)
         return True
 
     def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
@@ -217,13 +220,13 @@ class RaisedCeilings(FailoverComponent):
         )
 
     def _owner_of(self, outbound_spi: int, destination: IpAddress) -> ClientContext | None:
-        for case in self._contexts.all_ours():
-            state = case.record.state
+        for context in self._contexts.all_ours():
+            state = context.record.state
             if any(
                 child.outbound_spi == outbound_spi and ends_of(child, state.ike_sa)[1] == destination
                 for child in state.children
             ):
-                return case
+                return context
         return None
 
 
@@ -244,8 +247,7 @@ class PacedRekeys(FailoverComponent):
         """When each client's rekey is due, earliest first."""
         self._next_ns = 0
         self._requested: deque[tuple[int, ClientId, int]] = deque()
-        """For each key's first request, oldest first: when it is overdue, the client, and the outbound SPI.
-        """
+        """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
         self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
@@ -280,12 +282,12 @@ class PacedRekeys(FailoverComponent):
             return
         del self._waiting[client]
         self._next_ns = now_ns + self._settings.rekey_interval_ns
-        case = self._contexts.ours(client)
-        if case is None:
+        context = self._contexts.ours(client)
+        if context is None:
             return
-        self._request(case, now_ns)
-        if _has_ticket_ike_sa(case) and not self._deadlines.has(Due.NEW_IKE_SA, case):
-            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _IKE_REKEY_DELAY_NS)
+        self._request(context, now_ns)
+        if _has_ticket_ike_sa(context) and not self._deadlines.has(Due.NEW_IKE_SA, context):
+            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
 
     def next_deadline_ns(self) -> int | None:
         return earliest(
@@ -293,51 +295,53 @@ class PacedRekeys(FailoverComponent):
             self._requested[0][0] if self._requested else None,
         )
 
-    def _request(self, case: ClientContext, now_ns: int) -> None:
-        before = case.installed.rekeys_asked or {}
-        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(case.record)}
-        case.installed.count_rekey_requests(asked)
-        if refuses_child_rekeys(case.ike_sa):
+    def _request(self, context: ClientContext, now_ns: int) -> None:
+        before = context.installed.rekeys_asked or {}
+        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(context.record)}
+        context.installed.count_rekey_requests(asked)
+        if refuses_child_rekeys(context.ike_sa):
             if asked.keys() - before.keys():
                 detail = (
                     "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
                     "keys until it starts a rekey itself"
                 )
-                self._outbox.report("rekey-skipped", client=case.client, detail=detail)
+                self._outbox.report("rekey-skipped", client=context.client, detail=detail)
             return
         for spi, times in asked.items():
             if times == 1:
-                self._requested.append((now_ns + REKEY_OVERDUE_NS, case.client, spi))
+                self._requested.append((now_ns + REKEY_OVERDUE_NS, context.client, spi))
             if times <= REKEY_REQUESTS_MAX:
-                self._outbox.do(RekeyChild(client=case.client, state=case.record.state, outbound_spi=spi))
+                self._outbox.do(
+                    RekeyChild(client=context.client, state=context.record.state, outbound_spi=spi)
+                )
 
     def _report_overdue(self, now_ns: int) -> None:
         while self._requested and self._requested[0][0] <= now_ns:
             _, client, spi = self._requested.popleft()
-            case = self._contexts.ours(client)
-            if case is None or spi not in (case.installed.rekeys_asked or ()):
+            context = self._contexts.ours(client)
+            if context is None or spi not in (context.installed.rekeys_asked or ()):
                 continue
-            if any(key.outbound_spi == spi for key in case.record.keys):
+            if any(key.outbound_spi == spi for key in context.record.keys):
                 detail = (
                     f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
                     f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
                 )
                 self._outbox.report("rekey-overdue", client=client, detail=detail)
 
-    def _replace_ike_sa(self, case: ClientContext, now_ns: int) -> None:
-        if not _has_ticket_ike_sa(case):
+    def _replace_ike_sa(self, context: ClientContext, now_ns: int) -> None:
+        if not _has_ticket_ike_sa(context):
             return
-        if case.has_question:
-            self._deadlines.set(Due.NEW_IKE_SA, case, now_ns + _IKE_REKEY_DELAY_NS)
+        if context.has_question:
+            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
         else:
-            self._outbox.do(RekeyIkeSa(client=case.client, state=case.record.state))
+            self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))
 
 
-def _has_ticket_ike_sa(case: ClientContext) -> bool:
+def _has_ticket_ike_sa(context: ClientContext) -> bool:
     """True if the client still uses the IKE_SA from its ticket.
 
     That IKE_SA must be replaced: the ticket has crossed the public network, and other gateways can decrypt
     it.
     """
-    taken = case.whereabouts.taken
-    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == case.ike_sa.spis
+    taken = context.whereabouts.taken
+    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == context.ike_sa.spis

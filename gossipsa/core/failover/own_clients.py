@@ -42,8 +42,7 @@ class OwnClients(FailoverComponent):
         self._connections = connections
         self._leased = leased
         self.has_seen_ike_daemon = False
-        """True once an IKE daemon has been up during this instance. A later one starts without the clients.
-        """
+        """True once an IKE daemon has been up during this instance. A later one lacks the clients."""
 
     def changed(
         self, client: ClientId, state: ClientState, *, home: GatewayName | None = None, now_ns: int
@@ -55,8 +54,8 @@ class OwnClients(FailoverComponent):
                 of this gateway. Its record is lost if no replica was up during the restart. Without the
                 home, that gateway would lease the client's virtual IP again, and there would be no failback.
         """
-        case = self._contexts.ours(client)
-        if case is None:
+        context = self._contexts.ours(client)
+        if context is None:
             if client in self._store or self._contexts.is_leaving(client):
                 # The SAs belong to an uncommitted takeover, or to a former client that is being removed.
                 return
@@ -64,32 +63,35 @@ class OwnClients(FailoverComponent):
             return
         if home is not None:
             self._replicator.restore_home(client, home)
-        before = case.record
-        is_found = case.installed.found_ns is not None and now_ns - case.installed.found_ns < _ADOPTION_GRACE_NS
+        before = context.record
+        is_found = (
+            context.installed.found_ns is not None
+            and now_ns - context.installed.found_ns < _ADOPTION_GRACE_NS
+        )
         if self._replicator.change(client, state, is_found=is_found) is None:
             return
         if has_spoken(before.state, state):
-            self._conflicts.hear(case, now_ns=now_ns)
-            self._connections.spoke(case, now_ns=now_ns)
+            self._conflicts.hear(context, now_ns=now_ns)
+            self._connections.spoke(context, now_ns=now_ns)
         elif before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator:
             # The gateway has sent no request, so the client created this CHILD_SA: it has just connected, and
             # charon reported the IKE_SA first.
-            self._conflicts.hear(case, now_ns=now_ns)
-        if case.installed.unusable and _has_replaced(case.installed.unusable, state):
-            self._unblock(case)
+            self._conflicts.hear(context, now_ns=now_ns)
+        if context.installed.unusable and _has_replaced(context.installed.unusable, state):
+            self._unblock(context)
         if (
             before.state.children == state.children
-            and before.virtual_addresses == case.record.virtual_addresses
+            and before.virtual_addresses == context.record.virtual_addresses
         ):
             return
         known = {key.outbound_spi for key in before.keys}
-        if any(key.outbound_spi not in known for key in case.record.keys):
+        if any(key.outbound_spi not in known for key in context.record.keys):
             self._outbox.report("client-rekeyed", client=client)
-        if before.virtual_addresses != case.record.virtual_addresses:
+        if before.virtual_addresses != context.record.virtual_addresses:
             # charon reports the virtual IPs after the IKE_SA.
-            self._leased(case.record)
+            self._leased(context.record)
         if _routed_networks(before.state) != _routed_networks(state):
-            self._outbox.do(route_of(case.record))
+            self._outbox.do(route_of(context.record))
             # mark: stale-block-removed
             if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
                 # The previous instance may have left an outbound block, whose selectors are known only now.
@@ -97,10 +99,10 @@ class OwnClients(FailoverComponent):
 
     def deleted(self, client: ClientId) -> None:
         """Forget a client whose IKE_SA was deleted by either side, and withdraw its routes."""
-        case = self._contexts.ours(client)
-        if case is not None:
-            self._unblock(case)
-            record = self._contexts.disown(case)
+        context = self._contexts.ours(client)
+        if context is not None:
+            self._unblock(context)
+            record = self._contexts.disown(context)
             self._outbox.report("client-gone", client=client)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
@@ -113,9 +115,9 @@ class OwnClients(FailoverComponent):
                 by_client.setdefault(client, []).append(entry)
         for client, entries in by_client.items():
             if self._replicator.update_counters(client, tuple(entries)) and (
-                case := self._contexts.ours(client)
+                context := self._contexts.ours(client)
             ):
-                self._conflicts.hear(case, now_ns=now_ns)
+                self._conflicts.hear(context, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
         """Restore all owned clients from their records if the IKE daemon has restarted without them."""
@@ -127,17 +129,17 @@ class OwnClients(FailoverComponent):
         self._backlog.begin(self._restore, self._replicator.clients(), now_ns=now_ns)
 
     def _restore(self, client: ClientId, _: int) -> None:
-        case = self._contexts.ours(client)
-        if case is not None:
-            record = case.record
+        context = self._contexts.ours(client)
+        if context is not None:
+            record = context.record
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Handle claims for owned clients. Their sender believes that the owner is dead."""
         for claim in message.claims:
-            case = self._contexts.ours(claim.client)
-            if case is not None:
-                self._conflicts.hear_claim(case, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
+            context = self._contexts.ours(claim.client)
+            if context is not None:
+                self._conflicts.hear_claim(context, Rival(sender.gateway, claim.epoch), now_ns=now_ns)
 
     def hear_close_windows(self, sender: GatewayInstance, message: CloseWindows) -> None:
         """Advance the replay windows of owned clients to cover packets that another gateway has received.
@@ -146,37 +148,37 @@ class OwnClients(FailoverComponent):
         address, which that replica may have held for a while.
         """
         for update in message.updates:
-            case = self._contexts.ours(update.client)
-            if case is None:
+            context = self._contexts.ours(update.client)
+            if context is None:
                 continue
-            if case.whereabouts.former == sender:
-                case.whereabouts.former_owner_reported()
-            elif sender not in case.owned.copies or not self._advertised_addresses.moves_with_address(
-                case.record
+            if context.whereabouts.former == sender:
+                context.whereabouts.former_owner_reported()
+            elif sender not in context.owned.copies or not self._advertised_addresses.moves_with_address(
+                context.record
             ):
                 continue
             self._replicator.update_counters(update.client, update.counters)
             self._outbox.do(
-                CloseWindow(client=update.client, state=case.record.state, counters=update.counters)
+                CloseWindow(client=update.client, state=context.record.state, counters=update.counters)
             )
 
     def _connected(self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int) -> None:
-        case = self._contexts.create(client, state, home=home)
+        context = self._contexts.create(client, state, home=home)
         if not state.is_bare:
             # A client without known CHILD_SAs may predate this instance, and need not have sent anything.
-            self._conflicts.hear(case, now_ns=now_ns)
+            self._conflicts.hear(context, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
-        self._leased(case.record)
+        self._leased(context.record)
         # Add the route before the client's former connection, which has the same address, is removed.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))
 
-    def _unblock(self, case: ClientContext) -> None:
+    def _unblock(self, context: ClientContext) -> None:
         """Lift the outbound block, if there is one, once the keys without a lane are replaced or deleted."""
-        if case.installed.unusable:
+        if context.installed.unusable:
             # mark: unusable-keys-replaced
-            case.installed.unblock_keys()
-            self._outbox.do(UnblockClient(client=case.client, state=case.record.state))
+            context.installed.unblock_keys()
+            self._outbox.do(UnblockClient(client=context.client, state=context.record.state))
 
 
 def _routed_networks(state: ClientState) -> frozenset[object]:

@@ -48,8 +48,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FailoverComponent:
-    """Base class that exposes the shared objects. A subclass takes other components as constructor arguments.
-    """
+    """Base class that exposes the shared objects. Other components are passed to a subclass explicitly."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         self._me = shared.me

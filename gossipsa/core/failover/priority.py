@@ -98,9 +98,7 @@ class TakeoverPriority(FailoverComponent):
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Record that the gateway `by` is working through the clients of `owner`."""
         busy_ns = _BUSY_WITH_MANY_NS if self._store.count_of(owner) > SHARED_MIN else _BUSY_NS
-        self._busy_until_ns[owner, by] = max(
-            now_ns + busy_ns, self._busy_until_ns.get((owner, by), 0)
-        )
+        self._busy_until_ns[owner, by] = max(now_ns + busy_ns, self._busy_until_ns.get((owner, by), 0))
 
     def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[GatewayInstance, ...]) -> int:
         """Return until when nearer replicas count as busy with this owner's clients, or 0 if none was."""
@@ -142,7 +140,8 @@ class _Group:
 class PendingTakeovers:
     """One dead gateway's clients whose takeovers have not begun.
 
-    The clients for which this gateway is first come first. Within a group, the most recently active do.
+    Clients that need not wait for another replica go first. Within each group, the most recently active
+    client goes first.
     """
 
     def __init__(self, owner: GatewayName, *, store: RecordStore, turns: TakeoverPriority) -> None:

@@ -274,7 +274,9 @@ ACTIONS: Mapping[State, Actions] = {
     ),
     State.ACTIVATING: Actions(enter="takeovers._commit"),
     State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._retry"),
-    State.REMOVING: Actions(enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._disown_and_remove"}),
+    State.REMOVING: Actions(
+        enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._disown_and_remove"}
+    ),
     State.HELD: Actions(enter="takeovers._hold", timeout="takeovers._retry_or_give_up"),
     State.OURS: Actions(
         enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._serve") | dict.fromkeys(IN_MOVE, "reclaims._keep")

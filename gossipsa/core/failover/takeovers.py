@@ -69,13 +69,11 @@ class Takeovers(FailoverComponent):
         self._queue = InstallQueue()
         """Clients in the state `queued`."""
         self._redirecting: dict[ClientId, int] = {}
-        """Clients in `redirecting` that still hold a slot, with the time of the first redirect, oldest first.
-        """
+        """Clients in `redirecting` that still hold a slot, and when each was redirected, oldest first."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
         self._answer_ns = 0
-        """The response time of the latest client. It rises when the clients or this gateway are under load.
-        """
+        """The latest client's response time. It rises when the clients or this gateway are under load."""
         self._answered_redirect_ns = -1
         """When that client's redirect was first sent."""
 
@@ -85,13 +83,13 @@ class Takeovers(FailoverComponent):
 
     def begin(self, record: ClientRecord, *, is_our_turn: bool = False, now_ns: int) -> ClientContext:
         """Begin a takeover. It first waits for nearer replicas, unless `is_our_turn` is set."""
-        case = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
+        context = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
         turn_ns = 0 if is_our_turn else self._turn_ns(record)
         if turn_ns:
-            self._contexts.wait(case, until_ns=now_ns + turn_ns)
+            self._contexts.wait(context, until_ns=now_ns + turn_ns)
         else:
-            self.take_turn(case, now_ns)
-        return case
+            self.take_turn(context, now_ns)
+        return context
 
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Begin the target's side of a switchover, which needs no claim.
@@ -107,8 +105,8 @@ class Takeovers(FailoverComponent):
         # mark: twin-not-moved-here
         if self._is_served_here(record):
             return False
-        case = self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns)
-        self._contexts.fire(case, Event.OWNER_CONSENTED, now_ns=now_ns)
+        context = self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns)
+        self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
         return True
 
     def stand_by(self, record: ClientRecord, *, now_ns: int) -> None:
@@ -172,20 +170,20 @@ class Takeovers(FailoverComponent):
         """True if a client is queued and a slot is free."""
         return bool(self._queue) and self._slots < self._settings.installs_at_once_max
 
-    def _line_up(self, queue: InstallQueue, case: ClientContext) -> None:
-        queue.add(case.client, activity=self._store.activity(case.client))
+    def _line_up(self, queue: InstallQueue, context: ClientContext) -> None:
+        queue.add(context.client, activity=self._store.activity(context.client))
 
-    def _enqueue(self, case: ClientContext, _: int) -> None:
-        self._line_up(self._queue, case)
+    def _enqueue(self, context: ClientContext, _: int) -> None:
+        self._line_up(self._queue, context)
 
-    def _dequeue(self, case: ClientContext) -> None:
-        self._queue.discard(case.client)
+    def _dequeue(self, context: ClientContext) -> None:
+        self._queue.discard(context.client)
 
-    def _leave_claim_queue(self, case: ClientContext) -> None:
-        self._unclaimed.discard(case.client)
+    def _leave_claim_queue(self, context: ClientContext) -> None:
+        self._unclaimed.discard(context.client)
 
-    def _free_slot(self, case: ClientContext) -> None:
-        self._redirecting.pop(case.client, None)
+    def _free_slot(self, context: ClientContext) -> None:
+        self._redirecting.pop(context.client, None)
 
     def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
         client = queue.first()
@@ -194,16 +192,16 @@ class Takeovers(FailoverComponent):
 
     # The path to ownership
 
-    def _wait(self, case: ClientContext, now_ns: int) -> None:
+    def _wait(self, context: ClientContext, now_ns: int) -> None:
         """Re-enter `waiting`: set the time of the next claim, unless the owner is alive."""
-        case.attempt.forget_rival()
-        record = self._store.get(case.client)
+        context.attempt.forget_rival()
+        record = self._store.get(context.client)
         if record is None:
-            self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
-        elif not self._leave_to_owner(case, now_ns):
-            is_deferred = case.cause is Event.CLAIM_DEFERRED
+            self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
+        elif not self._leave_to_owner(context, now_ns):
+            is_deferred = context.cause is Event.CLAIM_DEFERRED
             wait_ns = self._settings.claim_retry_ns if is_deferred else self._turn_ns(record)
-            self._contexts.wait(case, until_ns=now_ns + wait_ns)
+            self._contexts.wait(context, until_ns=now_ns + wait_ns)
 
     def _turn_ns(self, record: ClientRecord) -> int:
         """Return how long to leave a client to nearer replicas."""
@@ -212,22 +210,22 @@ class Takeovers(FailoverComponent):
             return self._priority.former_owner_wait_ns(address)
         return self._priority.wait_ns(record.replicas, address)
 
-    def _wait_timed_out(self, case: ClientContext, now_ns: int) -> None:
+    def _wait_timed_out(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `waiting`: claim the client, unless it is better left to another replica.
 
         A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
         owner's clients. A copy made by `stand_by` is dropped if a replica is live.
         """
-        kept, until_ns = self._store.peek(case.client), 0
+        kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
-            self.drop_copy(case.client, kept.epoch, now_ns=now_ns)
+            self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
             return
-        if kept is not None and case.attempt.promised == kept.epoch:
-            until_ns = self._priority.nearer_at_work_until_ns(case.attempt.owner, kept.replicas)
+        if kept is not None and context.attempt.promised == kept.epoch:
+            until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)
         if now_ns < until_ns:
-            self._contexts.wait(case, until_ns=until_ns)
+            self._contexts.wait(context, until_ns=until_ns)
         else:
-            self.take_turn(case, now_ns)
+            self.take_turn(context, now_ns)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
         """Claim a client whose turn has come (claims.py), now or as soon as there is room."""
@@ -236,39 +234,43 @@ class Takeovers(FailoverComponent):
         else:
             self._line_up(self._unclaimed, case)
 
-    def _install(self, case: ClientContext, now_ns: int) -> None:
+    def _install(self, context: ClientContext, now_ns: int) -> None:
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
-        attempt, record = case.attempt, self._store.get(case.client)
+        attempt, record = context.attempt, self._store.get(context.client)
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
-            self.call_quietly(case, now_ns=now_ns)
+            self.call_quietly(context, now_ns=now_ns)
         if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be installed only once: see connections.py.
             # mark: twin-record-noted
-            case.note_twin(record)
+            context.note_twin(record)
             self.failed(
-                case, "the client's IKE_SA is already installed here under another client ID", now_ns=now_ns
+                context,
+                "the client's IKE_SA is already installed here under another client ID",
+                now_ns=now_ns,
             )
             return
         # mark: second-record-already-redirected
-        if self._is_duplicate_takeover(case, record):
+        if self._is_duplicate_takeover(context, record):
             # mark: duplicate-takeover-refused
             self.failed(
-                case, "the client's IKE_SA is already being taken over under another client ID", now_ns=now_ns
+                context,
+                "the client's IKE_SA is already being taken over under another client ID",
+                now_ns=now_ns,
             )
             return
         if attempt.is_quiet and not self._has_ike_daemon:
             # Do not redirect a client that could not be installed after its response.
-            self.failed(case, "the IKE daemon is down", now_ns=now_ns)
+            self.failed(context, "the IKE daemon is down", now_ns=now_ns)
             return
         known = record.state.ike_sa.remote
-        remote = attempt.remote or self._pinholes.seen_at(case.client, known, now_ns=now_ns)
-        if not self._installs.install(case, record, remote=remote):
-            self.failed(case, "the client's record cannot be installed on this gateway", now_ns=now_ns)
+        remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
+        if not self._installs.install(context, record, remote=remote):
+            self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
-        self._contexts.listen(case, record.state.ike_sa.spis)
+        self._contexts.listen(context, record.state.ike_sa.spis)
         if attempt.is_quiet:
-            self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
+            self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
         else:
             self._probe_path(attempt)
 
@@ -277,31 +279,30 @@ class Takeovers(FailoverComponent):
         others = map(self._replicator.get, self._replicator.index.of_peer(record.state))
         return any(owned is not None and owned.record.state.shares_ike_sa(record.state) for owned in others)
 
-    def _is_duplicate_takeover(self, case: ClientContext, record: ClientRecord) -> bool:
+    def _is_duplicate_takeover(self, context: ClientContext, record: ClientRecord) -> bool:
         """True if another takeover has installed the same IKE_SA. The client would confirm both redirects."""
         others = self._contexts.listening_on(record.state.ike_sa.spis)
-        return any(other is not case and other.state in INSTALLED for other in others)
+        return any(other is not context and other.state in INSTALLED for other in others)
 
     def _probe_path(self, attempt: Attempt) -> None:
-        """Probe the path from a service address during the installation, so that the redirect is not delayed.
-        """
+        """Probe the path from a service address during installation, so the redirect is not delayed."""
         if attempt.redirect is not None:
             for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
                 self._outbox.do(effect)
 
-    def _redirect(self, case: ClientContext, now_ns: int) -> None:
+    def _redirect(self, context: ClientContext, now_ns: int) -> None:
         """Enter `redirecting`: send the first redirect."""
-        attempt = case.attempt
+        attempt = context.attempt
         attempt.redirect_began(now_ns)
-        self._redirecting[case.client] = now_ns
+        self._redirecting[context.client] = now_ns
         if not attempt.consented and attempt.owner != self._me.gateway:
             self._before_redirect(GatewayInstance(attempt.owner, attempt.base.boot))
-        self._outbox.report("redirect-sent", client=case.client, gateway=attempt.owner)
-        self._send_redirect(case, now_ns)
+        self._outbox.report("redirect-sent", client=context.client, gateway=attempt.owner)
+        self._send_redirect(context, now_ns)
 
-    def _send_redirect(self, case: ClientContext, now_ns: int) -> None:
+    def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
         """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
-        attempt, redirect = case.attempt, case.attempt.redirect
+        attempt, redirect = context.attempt, context.attempt.redirect
         assert redirect is not None
         # If the service address has moved on, give up at once: its new holder is waiting for this claim to
         # end.
@@ -312,32 +313,32 @@ class Takeovers(FailoverComponent):
         # A switchover gives up early, because the owner can go on serving the client.
         is_exhausted = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
         if sending is None or is_exhausted:
-            self._contexts.fire(case, Event.UNANSWERED, now_ns=now_ns)
+            self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
         attempt.count_sending()
         is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_redirect_ns
         if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
-            self._free_slot(case)
+            self._free_slot(context)
         remotes = [redirect.remote]
-        if pinhole_endpoints := self._pinholes.of(case.client, now_ns=now_ns):
+        if pinhole_endpoints := self._pinholes.of(context.client, now_ns=now_ns):
             assert attempt.record is not None
             remotes += [attempt.record.state.ike_sa.remote, *pinhole_endpoints]
         for remote in dict.fromkeys(remotes):
             for data in requests:
                 self._outbox.do(
-                    SendRedirect(client=case.client, source=redirect.local, destination=remote, data=data)
+                    SendRedirect(client=context.client, source=redirect.local, destination=remote, data=data)
                 )
         # Back off when responses are slow. Retransmissions would add to the load.
-        self._contexts.wait(case, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
+        self._contexts.wait(context, until_ns=now_ns + max(wait_ns, 2 * self._answer_ns))
 
-    def _commit(self, case: ClientContext, now_ns: int) -> None:
+    def _commit(self, context: ClientContext, now_ns: int) -> None:
         """Enter `activating`: the client has answered, so this gateway owns it even if activation fails."""
-        if now_ns - case.attempt.called_ns <= _ANSWERED_WITHIN_NS:
-            self._answer_ns = now_ns - case.attempt.called_ns
-            self._answered_redirect_ns = case.attempt.called_ns
+        if now_ns - context.attempt.called_ns <= _ANSWERED_WITHIN_NS:
+            self._answer_ns = now_ns - context.attempt.called_ns
+            self._answered_redirect_ns = context.attempt.called_ns
             self._free_stale_slots(sent_before_ns=now_ns - 2 * self._answer_ns)
-        self._installs.commit(case, now_ns=now_ns)
+        self._installs.commit(context, now_ns=now_ns)
 
     def _free_stale_slots(self, *, sent_before_ns: int) -> None:
         """Free the slots of clients that are silent although later clients have answered.
@@ -351,60 +352,62 @@ class Takeovers(FailoverComponent):
                 return
             del self._redirecting[client]
 
-    def _serve(self, case: ClientContext, _: int) -> None:
+    def _serve(self, context: ClientContext, _: int) -> None:
         """Enter `ours` after a takeover: report the result, and notify the former owner of a switchover."""
-        attempt = case.attempt
-        self._deferred.pop(case.client, None)
-        if case.cause is Event.FAILED:
-            self._outbox.report("activation-failed", client=case.client)
+        attempt = context.attempt
+        self._deferred.pop(context.client, None)
+        if context.cause is Event.FAILED:
+            self._outbox.report("activation-failed", client=context.client)
         else:
-            self._outbox.report("client-activated", client=case.client, gateway=attempt.owner)
-        if case.installed.lost_by_ike_daemon and case.is_ours:
-            record = case.record
+            self._outbox.report("client-activated", client=context.client, gateway=attempt.owner)
+        if context.installed.lost_by_ike_daemon and context.is_ours:
+            record = context.record
             self._outbox.do(RestoreClient(client=record.client, epoch=record.epoch, state=record.state))
         if attempt.consented:
             # Traffic flows even if the IKE daemon refused the activation.
-            self._notices.tell_owner(attempt.owner, case.client, attempt.base, OfferOutcome.SERVING)
+            self._notices.tell_owner(attempt.owner, context.client, attempt.base, OfferOutcome.SERVING)
 
     # Yielding, failing and retrying
 
-    def _yield(self, case: ClientContext, now_ns: int) -> None:
+    def _yield(self, context: ClientContext, now_ns: int) -> None:
         """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
-        assert case.attempt.rival is not None
-        self._priority.claimed(case.attempt.owner, by=case.attempt.rival, now_ns=now_ns)
-        self._contexts.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
+        assert context.attempt.rival is not None
+        self._priority.claimed(context.attempt.owner, by=context.attempt.rival, now_ns=now_ns)
+        self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
 
-    def _disown_and_remove(self, case: ClientContext, now_ns: int) -> None:
+    def _disown_and_remove(self, context: ClientContext, now_ns: int) -> None:
         """Enter `removing` from `activating`: the client answered, but another gateway owns it after all."""
-        if case.is_ours:
-            self._contexts.disown(case)
-        self._remove(case, now_ns)
+        if context.is_ours:
+            self._contexts.disown(context)
+        self._remove(context, now_ns)
 
-    def _remove(self, case: ClientContext, now_ns: int) -> None:
+    def _remove(self, context: ClientContext, now_ns: int) -> None:
         """Enter `removing`: report why, and delete whatever the takeover has installed."""
-        attempt, provisional = case.attempt, case.installed.provisional
-        if case.cause in (Event.UNANSWERED, Event.FAILED):
-            self._outbox.report("client-silent", client=case.client, gateway=attempt.owner)
-        elif case.cause is Event.REFUSED:
+        attempt, provisional = context.attempt, context.installed.provisional
+        if context.cause in (Event.UNANSWERED, Event.FAILED):
+            self._outbox.report("client-silent", client=context.client, gateway=attempt.owner)
+        elif context.cause is Event.REFUSED:
             refusal = _refusal_of(attempt)
-            self._outbox.report("client-refused", client=case.client, gateway=attempt.owner, detail=refusal)
+            self._outbox.report(
+                "client-refused", client=context.client, gateway=attempt.owner, detail=refusal
+            )
         if provisional is None:
-            self._contexts.fire(case, Event.REMOVED, now_ns=now_ns)
+            self._contexts.fire(context, Event.REMOVED, now_ns=now_ns)
         else:
-            self._outbox.do(RemoveClient(client=case.client, epoch=attempt.epoch, state=provisional))
+            self._outbox.do(RemoveClient(client=context.client, epoch=attempt.epoch, state=provisional))
 
-    def _hold(self, case: ClientContext, now_ns: int) -> None:
+    def _hold(self, context: ClientContext, now_ns: int) -> None:
         """Enter `held`: schedule a retry, and end the claim so that the next replica can try.
 
         A takeover that is superseded, or a switchover whose owner is still live, is abandoned instead.
         """
-        attempt, record = case.attempt, self._store.get(case.client)
+        attempt, record = context.attempt, self._store.get(context.client)
         is_served = attempt.consented and self._peers.is_live(attempt.owner)
         attempt.end_consent()
         if is_served or attempt.over or record is None:
             if is_served:
-                self._notices.tell_of_call(case, attempt.owner, OfferOutcome.GAVE_UP)
-            self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
+                self._notices.tell_of_call(context, attempt.owner, OfferOutcome.GAVE_UP)
+            self._contexts.fire(context, Event.ABANDONED, now_ns=now_ns)
             if record is not None and (is_served or self._peers.is_alive(record.owner)):
                 # A restarted owner did not get this record if the client was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
@@ -417,62 +420,61 @@ class Takeovers(FailoverComponent):
             # exponential backoff.
             held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
-        self._contexts.wait(case, until_ns=min(now_ns + wait_ns, held_until_ns))
-        self._contexts.listen(case, record.state.ike_sa.spis)
-        if case.cause is Event.UNFIT:
+        self._contexts.wait(context, until_ns=min(now_ns + wait_ns, held_until_ns))
+        self._contexts.listen(context, record.state.ike_sa.spis)
+        if context.cause is Event.UNFIT:
             # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
         others = [holder.gateway for holder in record.replicas]
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
-                self._notices.end_claim(name, case.client, attempt.epoch)
-        if not self._leave_to_owner(case, now_ns):
+                self._notices.end_claim(name, context.client, attempt.epoch)
+        if not self._leave_to_owner(context, now_ns):
             detail = attempt.failure or _refusal_of(attempt)
-            self._outbox.report("client-held", client=case.client, gateway=attempt.owner, detail=detail)
+            self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
 
-    def _retry(self, case: ClientContext, now_ns: int) -> None:
-        case.attempt.forget_failure()
-        if not self._leave_to_owner(case, now_ns):
-            self._contexts.fire(case, Event.RETRY_DUE, now_ns=now_ns)
+    def _retry(self, context: ClientContext, now_ns: int) -> None:
+        context.attempt.forget_failure()
+        if not self._leave_to_owner(context, now_ns):
+            self._contexts.fire(context, Event.RETRY_DUE, now_ns=now_ns)
 
-    def _retry_or_give_up(self, case: ClientContext, now_ns: int) -> None:
+    def _retry_or_give_up(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `held`: retry, or drop the copy once `hold_ns` has passed."""
-        attempt = case.attempt
+        attempt = context.attempt
         if attempt.held_until_ns is None or now_ns < attempt.held_until_ns:
-            self._retry(case, now_ns)
+            self._retry(context, now_ns)
             return
-        self._outbox.report("client-given-up", client=case.client, gateway=attempt.owner)
-        kept = self._store.peek(case.client)
+        self._outbox.report("client-given-up", client=context.client, gateway=attempt.owner)
+        kept = self._store.peek(context.client)
         if kept is not None:
-            self._store.drop(case.client, kept.epoch)
-        self._contexts.fire(case, Event.ABANDONED, now_ns=now_ns)
+            self._store.drop(context.client, kept.epoch)
+        self._contexts.fire(context, Event.ABANDONED, now_ns=now_ns)
 
-    def _leave_to_owner(self, case: ClientContext, now_ns: int) -> bool:
+    def _leave_to_owner(self, context: ClientContext, now_ns: int) -> bool:
         """Return True if the owner is alive after all, and has not released the client.
 
         The takeover then ends. If the owner has restarted, it gets the record instead, and the takeover waits
         for it to adopt or release the client.
         """
-        attempt = case.attempt
-        record = self._store.get(case.client)
+        attempt = context.attempt
+        record = self._store.get(context.client)
         if attempt.released or record is None or not self._peers.is_alive(attempt.owner):
             return False
         # mark: restarted-owner-reminded
         if self._notices.remind_restarted_owner(record):
-            self._contexts.wait(case, until_ns=now_ns + self._settings.hold_retry_ns)
+            self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
         else:
-            self._contexts.fire(case, Event.OWNER_ALIVE, now_ns=now_ns)
+            self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
         return True
 
-    def _end(self, case: ClientContext, _: int) -> None:
-        """Enter `kept` after a takeover: tell an owner that is alive if its client may have been redirected.
-        """
-        attempt = case.attempt
-        self._deferred.pop(case.client, None)
-        if case.cause is Event.OWNER_ALIVE:
-            self._notices.leave_called_to(case, attempt.owner)
+    def _end(self, context: ClientContext, _: int) -> None:
+        """Enter `kept` after a takeover: tell a live owner if its client may have been redirected."""
+        attempt = context.attempt
+        self._deferred.pop(context.client, None)
+        if context.cause is Event.OWNER_ALIVE:
+            self._notices.leave_called_to(context, attempt.owner)
             # mark: client-returned-to-restarted-owner
-            if attempt.told and (record := self._store.get(case.client)) is not None:
+            if attempt.told and (record := self._store.get(context.client)) is not None:
                 # A restarted owner did not get this record if it asked for it during the redirect.
                 self._notices.remind_restarted_owner(record)
 
@@ -494,13 +496,13 @@ class Takeovers(FailoverComponent):
                 not above the copy's aborts nothing.
             by: the client's owner. It is asked to reclaim the client if a redirect was already sent.
         """
-        case = self._contexts.being_taken(client)
-        if case is None or (epoch is not None and epoch <= case.attempt.base):
+        context = self._contexts.being_taken(client)
+        if context is None or (epoch is not None and epoch <= context.attempt.base):
             return
-        case.attempt.supersede()
+        context.attempt.supersede()
         if by is not None:
-            self._notices.leave_called_to(case, by)
-        self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+            self._notices.leave_called_to(context, by)
+        self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
 
     def drop_copy(
         self, client: ClientId, epoch: Epoch, *, by: GatewayName | None = None, now_ns: int
@@ -510,11 +512,10 @@ class Takeovers(FailoverComponent):
         self._store.drop(client, epoch)
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
-        """Ask the gateway that owns the same IKE_SA under another client ID to reclaim a redirected client.
-        """
-        case = self._contexts.being_taken(client)
-        if case is not None and case.attempt.told and case.attempt.redirect is not None:
-            next_message_id = case.attempt.redirect.message_ids_left().start
+        """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
+        context = self._contexts.being_taken(client)
+        if context is not None and context.attempt.told and context.attempt.redirect is not None:
+            next_message_id = context.attempt.redirect.message_ids_left().start
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
     def released(self, case: ClientContext, *, now_ns: int) -> None:
@@ -538,18 +539,22 @@ class Takeovers(FailoverComponent):
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Redirect or retry at once, because the path to this IKE_SA's client has just become usable."""
         self.late_rekeys.path_opened(spis, now_ns=now_ns)
-        for case in self._contexts.listening_on(spis):
-            if case.state is State.REDIRECTING:
-                self._send_redirect(case, now_ns)
-            elif case.state is State.HELD:
-                self._retry_or_give_up(case, now_ns)
-            elif case.state is State.INSTALLING:
-                self._probe_path(case.attempt)
+        for context in self._contexts.listening_on(spis):
+            if context.state is State.REDIRECTING:
+                self._send_redirect(context, now_ns)
+            elif context.state is State.HELD:
+                self._retry_or_give_up(context, now_ns)
+            elif context.state is State.INSTALLING:
+                self._probe_path(context.attempt)
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
-        case = self._contexts.being_taken(client)
-        if case is not None and case.state is State.REDIRECTING and (redirect := case.attempt.redirect):
+        context = self._contexts.being_taken(client)
+        if (
+            context is not None
+            and context.state is State.REDIRECTING
+            and (redirect := context.attempt.redirect)
+        ):
             for data in redirect.for_further_address():
                 self._outbox.do(
                     SendRedirect(client=client, source=redirect.local, destination=door, data=data)
@@ -559,16 +564,16 @@ class Takeovers(FailoverComponent):
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
         """Retry a held client now, because the cause of its failure may be gone."""
-        case = self._contexts.being_taken(client)
-        if case is not None and case.state is State.HELD:
-            self._retry(case, now_ns)
+        context = self._contexts.being_taken(client)
+        if context is not None and context.state is State.HELD:
+            self._retry(context, now_ns)
 
     def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
         """Record whether the IKE daemon is running. When it returns, retry the failed installations."""
         is_back, self._has_ike_daemon = there and not self._has_ike_daemon, there
-        for case in self._contexts.takeovers() if is_back else ():
-            if case.attempt.failure:
-                self.try_again(case.client, now_ns=now_ns)
+        for context in self._contexts.takeovers() if is_back else ():
+            if context.attempt.failure:
+                self.try_again(context.client, now_ns=now_ns)
 
     def call_quietly(self, case: ClientContext, *, now_ns: int) -> None:
         """Defer the installation until the client answers, and remove any SAs that are already installed.
@@ -590,7 +595,7 @@ class Takeovers(FailoverComponent):
 
     def called_quietly(self) -> list[tuple[ClientId, int]]:
         """Return the clients whose installation is deferred, held ones included, and since when."""
-        return [(client, case.attempt.quiet_ns) for client, case in self._deferred.items()]
+        return [(client, context.attempt.quiet_ns) for client, context in self._deferred.items()]
 
 
 def _refusal_of(attempt: Attempt) -> str:
