@@ -1,5 +1,6 @@
-"""Rules as small models, and the program that has Spin check them: the safety of sequence numbers
-(`takeover.pml`), and who has a service address (`addresses.pml`).
+"""Small Promela models of the safety rules, and a runner that checks them with Spin.
 
-`python -m formal` checks each model, then leaves out one rule after the other: each has to be missed.
+`takeover.pml` covers sequence numbers, `addresses.pml` service addresses and `tickets.pml` failover by
+ticket. `python -m formal` verifies each model, then disables each rule in turn and requires a counterexample.
+Start with the header of `takeover.pml`.
 """

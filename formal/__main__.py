@@ -14,7 +14,7 @@ from formal.spin import MODELS, Model, Search, SpinError, missing_programs, sear
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Returns 0 if the models hold, and fail without any of their rules."""
+    """Return 0 if every model holds, and fails when any one of its rules is disabled."""
     parser = argparse.ArgumentParser(prog="python -m formal", description=__doc__)
     parser.add_argument("model", nargs="?", choices=[model.name for model in MODELS], help="this one alone")
     parser.add_argument(
@@ -36,7 +36,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _check(model: Model, bounds: dict[str, int], timeout_s: float) -> bool:
-    """Prints a table of what was found. Returns False for anything unexpected. Raises SpinError."""
+    """Check a model and print the results. Return False if one is unexpected. Raises SpinError."""
     table = Table(title=f"every state of {model.path.name}, and of the model without each rule")
     for heading in ("without", "states", "depth", "seconds", "found"):
         table.add_column(heading, justify="left" if heading in ("without", "found") else "right")

@@ -13,12 +13,12 @@ from pathlib import Path
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Model:
-    """A file in Promela, and what it can be told to leave out: `WITHOUT_...` says where each rule matters."""
+    """A Promela file, and the rules that can be disabled in it by defining `WITHOUT_<rule>`."""
 
     path: Path
     rules: tuple[str, ...]
     ends: bool = False
-    """True if every run of it is to come to an end, so that what it asserts there always comes true."""
+    """True if every run must terminate, so that the model's final assertions are always reached."""
 
     @property
     def name(self) -> str:
@@ -58,21 +58,21 @@ _CYCLE = "non-progress cycle (at depth"
 
 
 class SpinError(Exception):
-    """Spin or the compiler refused the model, or the search did not end: nothing is known."""
+    """Spin or the C compiler rejected the model, or the search did not finish."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Search:
-    """What an exhaustive search of all states within some bounds found."""
+    """The result of an exhaustive search of a bounded model."""
 
     states: int
     depth: int
     violation: str | None
-    """The assertion that does not hold, and after how many steps; None if all hold in every state."""
+    """The failed assertion and its depth; None if all assertions hold in every state."""
 
 
 def missing_programs() -> tuple[str, ...]:
-    """Programs that a search needs and this machine lacks."""
+    """Return the programs that a search needs and that are not installed."""
     return tuple(name for name in ("spin", "cc") if shutil.which(name) is None)
 
 
@@ -84,15 +84,15 @@ def search(
     looks_for_cycles: bool = False,
     timeout_s: float,
 ) -> Search:
-    """Visits every state of a model that can be reached, until an assertion fails.
+    """Visit every reachable state of a model, or stop at the first failed assertion.
 
     Args:
-        without: one of its rules to leave out.
-        bounds: of the model, by name (CRASHES and others) where not as the model has them.
-        looks_for_cycles: a run that never ends is a violation too. Takes four times as long.
+        without: a rule to disable.
+        bounds: overrides for the model's bounds, such as CRASHES.
+        looks_for_cycles: also report a run that never ends. Takes four times as long.
 
     Raises:
-        SpinError: no result.
+        SpinError: the search gave no result.
     """
     definitions = [f"-D{name}={value}" for name, value in (bounds or {}).items()]
     definitions += [f"-DWITHOUT_{without}"] if without is not None else []
@@ -100,7 +100,7 @@ def search(
     with tempfile.TemporaryDirectory(prefix="gossipsa-spin-") as directory:
         for command in (
             ["spin", "-a", *definitions, str(model.path)],
-            # Without a rule there is little to search: compiling takes longer.
+            # With a rule disabled the search is short, and optimising would cost more than it saves.
             ["cc", "-O1" if without is None else "-O0", *searched, "-o", "pan", "pan.c"],
         ):
             _run(command, directory, timeout_s)

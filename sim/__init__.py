@@ -1,5 +1,12 @@
-"""The whole product in one process: gateways of the real core on a virtual clock and a bad network.
+"""A deterministic simulator that runs the real core and install procedures on a virtual clock.
 
-Every run follows from its seed alone, byte for byte. Faults are injected while checkers watch; then all is
-healed and the mesh must come to rest. `python -m sim --help`.
+A run is determined by its seed, byte for byte. Faults are injected while checkers watch; then everything is
+repaired and the mesh must settle. See docs/internals/simulator.md and `python -m sim --help`. Start reading
+at `cluster`, then `host`.
+
+- The simulated world: `cluster`, `host`, `process`, `kernel`, `ike_daemon`, `client`, `network`.
+- Running the product's code: `driver` and `install`.
+- Faults: `faults`, `fault_kinds`, `schedule`, `scenarios`.
+- Finding bugs: `checkers`, `standard`, `campaign`, `shrink`, `kept`, `marks`, `mutations`.
+- Variants: `addresses` (service addresses), `doors` (NAT), `tickets`, `mesh` (membership alone).
 """

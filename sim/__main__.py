@@ -1,13 +1,13 @@
 """The simulator.
 
 python -m sim --seed N                        one seed of the standard campaign, with its timeline
-python -m sim campaign --seeds 0..99 --jobs 2 many seeds; what fails is made short
-python -m sim replay 'SCHEDULE' --seed N      a schedule of faults as a campaign prints it
-python -m sim kept                            schedules that once broke a promise
-python -m sim mutations                       plants bugs, and says what finds them after how many seeds
-python -m sim speed                           simulated seconds a second, with a thousand gateways
+python -m sim campaign --seeds 0..99 --jobs 2 many seeds; failing schedules are shrunk
+python -m sim replay 'SCHEDULE' --seed N      a schedule of faults, as printed by a campaign
+python -m sim kept                            the regression schedules
+python -m sim mutations                       inject bugs and report which checker finds each
+python -m sim speed                           simulated seconds per second, with 1,000 gateways
 python -m sim SCENARIO --seed N               a scripted scenario, with its timeline
-python -m sim SCENARIO --seeds 0..49          many seeds of it; `all` for every scenario
+python -m sim SCENARIO --seeds 0..49          many seeds of a scenario; `all` runs every scenario
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from sim.virtual_clock import SECOND_NS
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Returns 0 if no checker found anything."""
+    """Return 0 if no checker found a violation."""
     parser = argparse.ArgumentParser(
         prog="python -m sim", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

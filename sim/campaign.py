@@ -1,4 +1,4 @@
-"""Many seeds of the standard campaign, on several processes; what fails is made short and kept."""
+"""Runs many seeds on several processes, then shrinks and saves the schedules that fail."""
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ _say = partial(print, flush=True)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """What came of one seed."""
+    """The result of one seed."""
 
     seed: int
     simulated_ns: int
     checker: str | None
-    """The promise that was broken."""
+    """The name of the checker that found a violation, if any."""
     violation: str
     reproduction: str
 
 
 @contextmanager
 def _no_garbage_looked_for() -> Iterator[None]:
-    """Looking for it takes a tenth of the time of a seed; that leaves little, and is freed after it."""
+    """Defer garbage collection to the end of a seed. This saves a tenth of its run time."""
     gc.disable()
     try:
         yield
@@ -47,7 +47,7 @@ def _no_garbage_looked_for() -> Iterator[None]:
 
 
 Draw = Callable[[int], Schedule]
-"""Gives the schedule of a seed, always the same."""
+"""A deterministic function from a seed to its schedule."""
 
 
 def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = None) -> Result:
@@ -71,7 +71,7 @@ def run_seeds(
     draw: Draw = draw_schedule,
     without: str | None = None,
 ) -> Iterator[Result]:
-    """Runs seeds, on `jobs` processes, as long as there is time; results come as they are done."""
+    """Run seeds on `jobs` processes until the time is up, and yield results as they finish."""
     started_s = time.monotonic()
     run = partial(run_seed, draw=draw, without=without)
 
@@ -85,7 +85,7 @@ def run_seeds(
         yield from map(run, remaining())
         return
     with multiprocessing.Pool(jobs) as pool:
-        # Without a limit, the pool draws all seeds at once; with one, only as many as it has hands for.
+        # The pool consumes its whole input at once, so a time limit requires small batches.
         if seconds_max is None:
             yield from pool.imap_unordered(run, seeds, chunksize=_SEEDS_A_TASK)
             return
@@ -95,7 +95,7 @@ def run_seeds(
 
 
 def shrink_seed(schedule: Schedule, seed: int, checker: str, *, runs_max: int = 150) -> Schedule:
-    """The shortest schedule found in which the same promise is broken."""
+    """Return the shortest schedule found that still fails the same checker."""
 
     def fails(candidate: Schedule) -> bool:
         violation = run_schedule(candidate, seed).violation
@@ -115,15 +115,15 @@ def campaign(
     without: str | None = None,
     say: Callable[[str], None] = _say,
 ) -> int:
-    """Runs a campaign and says how it goes.
+    """Run a campaign and print its progress.
 
     Args:
-        shrunk_max: so many of the failing seeds are made short.
-        keep: directory that gets a file for each of those, for `tests/sim/test_kept.py`.
+        shrunk_max: how many failing seeds to shrink.
+        keep: a directory for the shrunk schedules, in the format of `tests/sim/test_kept.py`.
         without: a mark whose statement is skipped: see marks.py.
 
     Returns:
-        How many seeds failed.
+        The number of failed seeds.
     """
     started_s = time.monotonic()
     count = simulated_ns = 0

@@ -1,8 +1,7 @@
-"""A simulated client: real keys, real ESP, and the answers of a stock IKE daemon with MOBIKE.
+"""A simulated client, with real keys and ESP, that behaves like a stock IKE daemon with MOBIKE.
 
-It obeys an authenticated address update that bears the message ID it expects, wherever that comes from, and
-moves its ESP with it. It never looks for another gateway by itself. When its own
-address changes, it tells its gateway.
+It follows any authenticated address update with the expected message ID, from any source, and moves its ESP
+SAs accordingly. It never looks for another gateway by itself. When it roams, it notifies its gateway.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ SERIAL_BYTES = 8
 
 
 class ClientWorld(Protocol):
-    """What a client does to the world."""
+    """The calls that a client makes to the cluster."""
 
     def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None: ...
 
@@ -44,10 +43,10 @@ class ClientWorld(Protocol):
 
 
 class Client:
-    """One client, from when it is connected.
+    """One connection of a client.
 
     Args:
-        state: as the client sees it.
+        state: the SAs from the client's point of view.
     """
 
     def __init__(
@@ -58,27 +57,26 @@ class Client:
         self.kernel = SimulatedKernel(random_bytes=random.randbytes)
         self.session = IkeSession(state, owner=self, clock=clock, random=random)
         self.spis_ever: set[str] = set()
-        """SPIs of all SAs that it ever sent under, in hexadecimal: what has none of them is of an earlier
-        connection."""
+        """All outbound SPIs ever used, in hex. A record with none of them is of an earlier connection."""
         self.is_dismissed = False
         self.asks = True
-        """It asks its gateway now and then whether that lives."""
+        """Whether the client sends periodic liveness checks (DPD)."""
         self.refuses = state.ike_sa.spis.initiator[0] % 4 != 0
-        """It answers whoever wants to connect to it: one in four does not."""
+        """Whether the client answers an IKE_SA_INIT with a refusal. One client in four stays silent."""
         self.gave_up = 0
         self.payloads_received = 0
         self.newest_serial = 0
         self.received_ns = clock.now_ns
         """When it last accepted an ESP packet."""
         self.heard_ns = clock.now_ns
-        """When a gateway last accepted an ESP packet of its."""
+        """When a gateway last accepted an ESP packet from this client."""
         self._world = world
         self._clock = clock
         selector = state.children[0].local_selectors[0]
         self.inner_address = selector.start
-        """Behind it: its virtual address, if it has one."""
+        """The client's virtual IP, or the first address of the network behind it."""
         self.behind = destination_of(covering_network(selector))
-        """Where routes to it lead."""
+        """The destination of routes to this client."""
         self._inner = state.children[0].remote_selectors[0].start
         for child in state.children:
             self.add_child(self.session, child, with_outbound=True)
@@ -89,20 +87,20 @@ class Client:
         return self.session.state.ike_sa.remote.address
 
     def is_meant_by(self, record: ClientStatus) -> bool:
-        """False for a record of an earlier connection."""
+        """Return whether the record is of this connection, and not of an earlier one."""
         return (
             not self.spis_ever.isdisjoint(record.inbound_spis)
-            # It has no CHILD_SA for now, or two gateways rekeyed it at once and it heard but one of them.
+            # The record has no CHILD_SA yet, or one from a concurrent rekey that the client never saw.
             or record.ike_spis == str(self.session.state.ike_sa.spis)
         )
 
     def leave(self) -> None:
-        """Forgets everything, as a stock client does that begins anew. Nobody is told."""
+        """Drop all state without notifying the gateway, as a stock client does when it reconnects."""
         self.is_dismissed = True
         self.session.close()
 
     def roam(self, endpoint: Endpoint) -> None:
-        """Its address is another from now on; the gateway is told as soon as it may be."""
+        """Change the client's address, and queue a MOBIKE update to the gateway."""
         children = self.session.state.children
         old = [self._sas_of(self.session, child) for child in children]
         self.endpoint = endpoint
@@ -114,7 +112,6 @@ class Client:
         self.session.update_addresses()
 
     def receive_ike(self, data: bytes, source: Endpoint) -> None:
-        """An IKE message arrived."""
         try:
             header = decode_header(data)
         except IkeMessageError:
@@ -126,7 +123,6 @@ class Client:
             self.session.receive(header, data, source)
 
     def receive_esp(self, packet: bytes, source: IpAddress) -> None:
-        """An ESP packet arrived."""
         opened = self.kernel.open_inbound(packet, destination=self.endpoint.address)
         if isinstance(opened, OpenedPacket):
             self.received_ns = self._clock.now_ns
@@ -143,7 +139,7 @@ class Client:
         if sealed is not None:
             self._world.send_from_client(self, sealed.packet, self.gateway, is_ike=False)
 
-    # What its session asks for.
+    # The `SessionOwner` interface.
 
     def send_ike(self, data: bytes, remote: Endpoint) -> None:
         self._world.send_from_client(self, data, remote.address, is_ike=True)
@@ -182,14 +178,14 @@ class Client:
         self._world.client_dismissed(self)
 
     def session_gave_up(self, session: IkeSession) -> None:
-        # A stock client would begin anew here; this one stays, so that it is seen to be unserved.
+        # A stock client would reconnect here. This one stays, so that the checkers see the outage.
         self.gave_up += 1
 
     def session_confused(self, session: IkeSession) -> None:
         self.session_gave_up(session)
 
     def _move_outbound(self, session: IkeSession, child: ChildSa, old: KernelSa) -> None:
-        """As charon does it: delete, and install towards the new address with the old sequence number."""
+        """Reinstall the SA for the new address with its old sequence number, as charon does."""
         outbound, _ = self._sas_of(session, child)
         self.kernel.delete_sas([old.id])
         self.kernel.add_sas([msgspec.structs.replace(outbound, sent=old.sent)])

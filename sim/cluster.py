@@ -1,7 +1,7 @@
-"""The whole world of a run: gateways, clients, network, traffic, and the checkers that watch.
+"""Everything in one run: gateways, clients, the network, traffic and the checkers.
 
-Inner traffic is as unkind as can be: every gateway whose kernel has an SA for a client gets packets for it,
-whoever the inner network thinks is responsible.
+Inner traffic is routed in the worst possible way: every gateway whose kernel has an SA for a client gets
+packets for that client, regardless of routes.
 """
 
 from __future__ import annotations
@@ -44,55 +44,55 @@ _WIRETAP_PACKETS = 128
 
 _ZONES = 3
 _SEEDS = 3
-"""Gateways that every other one is told of."""
+"""How many gateways are configured as seeds."""
 
 
 class Watcher(Protocol):
-    """A checker, as the cluster knows it."""
+    """The cluster's view of a checker or another observer."""
 
     @property
     def observes(self) -> tuple[type[Observation], ...]:
-        """Of what it is told."""
+        """The observation types that `observe` receives."""
 
     def observe(self, observation: Observation) -> None:
-        """Something happened. Raises Violation."""
+        """Check one observation. Raises Violation."""
 
     def sample(self) -> None:
-        """A moment to look around. Raises Violation."""
+        """Check the cluster's state, every 100 ms. Raises Violation."""
 
     def settle(self) -> None:
-        """Everything was healed long ago. Raises Violation."""
+        """Check the final state, after all repairs. Raises Violation."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSettings:
-    """A cluster, before its seed is chosen."""
+    """The parameters of a cluster, apart from its seed."""
 
     gateways: int = 4
     clients: int = 6
     weather: Weather = field(default_factory=Weather)
     packet_interval_ns: int = 100 * MILLISECOND_NS
-    """Between two packets to a client, and two from it."""
+    """The interval between ESP packets, for each client and direction."""
     peer_check_interval_ns: int = 2 * SECOND_NS
     """Between two empty INFORMATIONAL requests of a client."""
     quiet: float = 0.0
-    """Which part of all clients never sends any, and notices nothing of a dead gateway by IKE."""
+    """The share of clients that send no liveness checks, and so do not notice a dead gateway."""
     sites: float = 0.0
-    """Which part of all clients has a network behind it and no virtual address."""
+    """The share of clients that are sites, with a network behind them and no virtual IP."""
     connections_a_peer: int = 1
-    """With more than one, so many clients at a time are one site, with one identity and several IKE_SAs."""
+    """If above 1, groups of this many clients are one site, with one identity and several IKE_SAs."""
     rekey_interval_ns: int | None = None
-    """Between two rekeys by a client, of its CHILD_SA and its IKE_SA in turns; None for never."""
+    """The interval between a client's rekeys, every third of which is of the IKE_SA; None for never."""
     connect_after_ns: int = 300 * MILLISECOND_NS
     """From the start until the first client may connect."""
     is_watched: bool = True
-    """False if neither checkers nor a chart look at all gateways and clients, ten times a second."""
+    """False disables the sampling, ten times a second, for checkers and charts."""
     swim: SwimSettings = LAN
     replication: ReplicationSettings = field(default_factory=ReplicationSettings)
     takeover: TakeoverSettings = field(
         default_factory=lambda: TakeoverSettings(hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS)
     )
-    """Unanswering clients are tried again sooner than by default, so that runs may be short."""
+    """Retries and rekeys come sooner than by default, to keep runs short."""
 
 
 class Cluster:
@@ -122,7 +122,7 @@ class Cluster:
             clock=self.clock, streams=self.streams, trace=self.trace, weather=settings.weather
         )
         self.watchers: list[Watcher] = []
-        """Complete before the start."""
+        """Must be complete before `start`."""
         self._observers: dict[type[Observation], tuple[Watcher, ...]] = {}
         self.clients: dict[str, Client] = {}
         self.disturbed_ns = self.clock.now_ns
@@ -146,23 +146,23 @@ class Cluster:
         self._by_ike = {host.ike_address: host for host in self.hosts.values()}
         self._by_client_address: dict[IpAddress, Client] = {}
         self._address_of: dict[str, IpAddress] = {}
-        """By client, where it is now."""
+        """By client: its current outer address."""
         self._carriers: dict[IpAddress, dict[Host, None]] = {}
-        """By virtual address, hosts whose kernels have or had SAs for it: no other needs packets for it."""
+        """By inner address: the hosts that have or had SAs for it. Only they are sent packets for it."""
         self._ever_at: dict[str, str] = {}
-        """By address, the client that has or had it: no two share one."""
+        """By outer address: the client that has or had it. Clients never share an address."""
         self.wiretap: dict[str, deque[bytes]] = {}
-        """By client: the last ESP packets that it sent, as an attacker has them."""
+        """By client: its latest ESP packets, recorded for replay attacks."""
         self.authority = MeshAuthority(self.streams.stream("authority").randbytes)
         for number, host in enumerate(self.hosts.values(), start=1):
             zone = f"z{number % _ZONES}" if settings.gateways > _ZONES else host.name
             host.enrolment = self.authority.enrol(host.name, zone=zone)
         self.connections = 0
         self._speaks: Host | None = None
-        """Whose ESP packet a client looks at."""
+        """The sender of the ESP packet that is being delivered to a client."""
         self._roams = 0
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
-        """What `holders` found, while all watchers look at one moment."""
+        """The cached result of `holders`, during one round of sampling."""
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""
 
@@ -185,11 +185,11 @@ class Cluster:
             self.clock.every(SAMPLE_INTERVAL_NS, self._sample)
 
     def run_for(self, duration_ns: int) -> None:
-        """Lets time pass. Raises Violation."""
+        """Advance the virtual time. Raises Violation."""
         self.clock.run_until(self.clock.now_ns + duration_ns)
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
-        """A client connects to a gateway that is up; perhaps again, and with the same virtual address."""
+        """Connect a client to a running gateway. A client that reconnects keeps its virtual IP."""
         assert gateway.ike_daemon is not None
         if name in self.clients:
             self.clients[name].leave()
@@ -219,7 +219,7 @@ class Cluster:
         return client
 
     def roam(self, name: str) -> None:
-        """A client's address changes: from now on it is nowhere else."""
+        """Give a client a new outer address. The old one becomes unreachable."""
         client = self.clients[name]
         if client.is_dismissed:
             return
@@ -230,7 +230,7 @@ class Cluster:
         self.trace.note(name, f"roamed to {endpoint.address}")
 
     def replay_traffic(self, name: str) -> None:
-        """An attacker sends all that it recorded of a client to the client's gateway, once more."""
+        """Replay all recorded packets of a client to its current gateway."""
         client = self.clients[name]
         host = self.gateway_of(client)
         for packet in tuple(self.wiretap.get(name, ())):
@@ -244,26 +244,26 @@ class Cluster:
         self._by_client_address[address] = client
         self._ever_at[str(address)] = client.name
 
-    # What there is to know.
+    # Queries.
 
     def gateway_of(self, client: Client) -> Host:
         """The gateway that the client talks to."""
         return self.host_at(client.gateway, client)
 
     def address_of(self, gateway: Host) -> IpAddress:
-        """To which clients of a gateway connect."""
+        """Return the address to which the gateway's clients connect."""
         return gateway.ike_address
 
     def host_at(self, address: IpAddress, client: Client) -> Host:
-        """Who gets what a client sends to a gateway's address."""
+        """Return the host that receives what the client sends to an address."""
         return self._by_ike[address]
 
     def can_be_at(self, client: Client, host: Host) -> bool:
-        """False if the address to which the client speaks is elsewhere, and moves with its clients."""
+        """Return False if the client uses a service address at which this host cannot serve it."""
         return True
 
     def address_holders(self) -> dict[str, list[str]]:
-        """By service address, who has it."""
+        """Return the holders of each service address."""
         return {}
 
     def running(self) -> list[Host]:
@@ -275,22 +275,22 @@ class Cluster:
         ]
 
     def statuses(self, asked_max: int | None = None) -> dict[str, GatewayStatus]:
-        """What every running gossipsa says of itself, or so many of them."""
+        """Return the status of every running gossipsa, or of the first `asked_max`."""
         asked = self.running()[:asked_max]
         return {host.name: host.process.status() for host in asked if host.process is not None}
 
     def client_statuses(self) -> dict[str, tuple[ClientStatus, ...]]:
-        """What every running gossipsa says of the clients whose records it has."""
+        """Return the client records of every running gossipsa."""
         return {
             host.name: host.process.client_statuses() for host in self.running() if host.process is not None
         }
 
     def holders(self) -> dict[str, dict[str, ClientStatus]]:
-        """By client and gateway: what each running gossipsa holds of each client, as it is connected now."""
+        """Return the records of the clients' current connections, by client and running gateway."""
         return self._sampled if self._sampled is not None else self._by_client(self.client_statuses())
 
     def stands_still_with(self, client: str) -> bool:
-        """True if a gossipsa that stands still has a record of the client."""
+        """Return whether a stalled gossipsa has a record of the client."""
         still: dict[str, tuple[ClientStatus, ...]] = {
             host.name: host.process.client_statuses()
             for host in self.hosts.values()
@@ -306,7 +306,7 @@ class Cluster:
             for entry in entries:
                 client = self._ever_at.get(entry.remote.rsplit(":", 1)[0])
                 if client is None or not self.clients[client].is_meant_by(entry):
-                    # Of a connection that the client gave up: its former gateway finds out by itself.
+                    # The record is of an abandoned connection, which its gateway cleans up by itself.
                     continue
                 known = found[client].get(gateway)
                 # A client that was lost and found again has two records for a while.
@@ -327,15 +327,15 @@ class Cluster:
         )
 
     def endpoint_towards(self, host: Host, client: Client) -> Endpoint:
-        """Where a gateway sees a client."""
+        """Return the client's endpoint as the gateway sees it."""
         return client.endpoint
 
     def client_at(self, address: IpAddress, host: Host) -> Client | None:
-        """Who gets what a gateway sends to an address."""
+        """Return the client that receives what the host sends to an address."""
         return self._by_client_address.get(address)
 
     def gateway_at(self, address: IpAddress, host: Host) -> Host | None:
-        """Who gets what another gateway sends to an address."""
+        """Return the gateway that receives what the host sends to an address."""
         return self._by_ike.get(address)
 
     # HostWorld
@@ -343,7 +343,7 @@ class Cluster:
     def send_mesh(self, host: Host, destination: Endpoint, data: bytes) -> None:
         target = self._by_mesh.get(destination)
         if target is None:
-            # Nobody has this address (any more).
+            # No host has this address.
             return
         self.network.send(
             host.name,
@@ -456,7 +456,7 @@ class Cluster:
         return process
 
     def address_settings(self, host: Host) -> AddressSettings:
-        """A gateway's part in service addresses."""
+        """Return a gateway's service address settings."""
         return AddressSettings()
 
     def client_heard(self, client: str, host: Host) -> None:
@@ -495,7 +495,7 @@ class Cluster:
     def hear_client(
         self, client: Client, host: Host, data: bytes, source: Endpoint, destination: Endpoint
     ) -> None:
-        """An IKE message of a client comes to a gateway."""
+        """Deliver a client's IKE message to a gateway."""
         host.receive_ike(data, source, destination)
 
     def client_received(self, client: Client, source: IpAddress, serial: int) -> None:
@@ -505,7 +505,7 @@ class Cluster:
         self.observe(EspDelivered(client=client.name, gateway=gateway, serial=serial))
 
     def answerable_since_ns(self, client: Client) -> int:
-        """What a client and its gateway asked each other before may have been lost."""
+        """Return the time before which IKE requests between a client and its gateway may have been lost."""
         return self.disturbed_ns
 
     def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
@@ -556,7 +556,7 @@ class Cluster:
             if rekeys % 3 == 0:
                 client.session.rekey_ike()
                 return
-            # There is none while it asks for another one in place of one that is gone at its gateway.
+            # The client has no CHILD_SA while it replaces one that the gateway has lost.
             for child in client.session.state.children[-1:]:
                 client.session.rekey_child(child.outbound_spi)
 
@@ -580,7 +580,7 @@ class Cluster:
                 self.trace.mark(client.name, "-")
         if not self.watchers:
             return
-        # All watchers look at one moment: they ask once.
+        # All watchers sample the same moment, so the records are collected once.
         self._sampled = self.holders()
         try:
             for watcher in self.watchers:
@@ -590,6 +590,6 @@ class Cluster:
 
 
 def settle(watchers: Iterable[Watcher]) -> None:
-    """Asks all checkers for their last word. Raises Violation."""
+    """Run the final check of every watcher. Raises Violation."""
     for watcher in watchers:
         watcher.settle()

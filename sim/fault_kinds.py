@@ -1,6 +1,6 @@
-"""Every kind of fault that a schedule can name: how its arguments are drawn, and how it is done.
+"""The kinds of fault that a schedule can name: how to draw their arguments, and how to inject them.
 
-Arguments are words. One that names nodes that a smaller cluster does not have is done without them.
+Arguments are words. Nodes that the cluster does not have, as after shrinking, are ignored.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _COPIES_BESIDE_TICKETS = ("0", "1", "2")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scene:
-    """What a fault is done with."""
+    """The context in which a fault is injected."""
 
     cluster: Cluster
     faults: Faults
@@ -43,13 +43,13 @@ class FaultKind:
     """One kind of fault."""
 
     weight: int
-    """How often the standard campaign draws it, against the others."""
+    """The relative frequency of this kind in the standard campaign."""
     lasts_ms: tuple[int, int] | None
-    """Shortest and longest duration; None for what is done at once."""
+    """The shortest and longest duration; None for an instantaneous fault."""
     draw: Callable[[Random, Sequence[str], Sequence[str]], Words]
-    """Draws arguments from a random source, names of gateways and names of clients."""
+    """Draws arguments, given a random source and the names of the gateways and clients."""
     inflict: Callable[[Scene, Words, int], None]
-    """Does it, for so many nanoseconds."""
+    """Injects the fault, given its arguments and its duration in nanoseconds."""
 
 
 def draw_fault(
@@ -63,10 +63,10 @@ def draw_fault(
 
 
 def inflict(scene: Scene, fault: Fault) -> None:
-    """Does what the schedule says.
+    """Inject one fault of a schedule.
 
     Raises:
-        ScheduleError: no such kind, or its arguments make no sense.
+        ScheduleError: the kind is unknown, or the arguments are invalid.
     """
     try:
         KINDS[fault.kind].inflict(scene, fault.arguments, fault.lasts_ms * MILLISECOND_NS)
@@ -74,7 +74,7 @@ def inflict(scene: Scene, fault: Fault) -> None:
         raise ScheduleError(f"no fault {fault.kind} with {' '.join(fault.arguments)}: {error}") from error
 
 
-# Drawing.
+# Drawing arguments.
 
 
 def _gateway(random: Random, gateways: Sequence[str], _: Sequence[str]) -> Words:
@@ -164,7 +164,7 @@ def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
 
 
-# Doing.
+# Injecting faults.
 
 _REFUSABLE: Mapping[str, Operation] = MappingProxyType(
     {
@@ -191,7 +191,7 @@ def _until_restart(
 def _for_a_node(
     done: Callable[[Faults, str, Words, int], None],
 ) -> Callable[[Scene, Words, int], None]:
-    """Something done to one node, if there is such a one."""
+    """Wrap a fault of one node, so that it is skipped if the cluster has no such node."""
 
     def inflict_it(scene: Scene, words: Words, lasts_ns: int) -> None:
         name, *others = words
@@ -256,15 +256,14 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
 
 
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
-    """The cluster is made with it: see `returns_after_ns`, `has_service_addresses` and
-    `copies_beside_tickets`."""
+    """Do nothing. The kinds `return`, `service` and `tickets` configure the cluster before it starts."""
 
 
 def returns_after_ns(schedule: Schedule) -> int:
-    """How long a gateway must be well to get its clients back: what the first `return` says; 0 for never.
+    """Return the failback delay that the first `return` entry sets; 0 for no failback.
 
     Raises:
-        ScheduleError: it is no number of milliseconds.
+        ScheduleError: the argument is not a valid number of milliseconds.
     """
     fault = next((fault for fault in schedule.faults if fault.kind == "return"), None)
     if fault is None:
@@ -276,15 +275,15 @@ def returns_after_ns(schedule: Schedule) -> int:
 
 
 def has_service_addresses(schedule: Schedule) -> bool:
-    """True if clients connect to addresses that move: a `service` says so."""
+    """Return whether the schedule has a `service` entry, which enables service addresses."""
     return any(fault.kind == "service" for fault in schedule.faults)
 
 
 def copies_beside_tickets(schedule: Schedule) -> int | None:
-    """How many copies gateways keep of clients that have tickets, as a `tickets` says; None without one.
+    """Return the number of replicas that the `tickets` entry sets; None without such an entry.
 
     Raises:
-        ScheduleError: it is no such number.
+        ScheduleError: the number is not supported.
     """
     fault = next((fault for fault in schedule.faults if fault.kind == "tickets"), None)
     if fault is None:
@@ -298,7 +297,7 @@ def copies_beside_tickets(schedule: Schedule) -> int | None:
 def _change_neighbours(
     done: Callable[[ServiceCluster, str, Words, int], None],
 ) -> Callable[[Scene, Words, int], None]:
-    """Something about the service address of a gateway, if there are such ones."""
+    """Wrap a fault of a gateway's service address, so that it is skipped if there is none."""
 
     def inflict_it(scene: Scene, words: Words, lasts_ns: int) -> None:
         name, *others = words
@@ -459,9 +458,9 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         # Drawn from a random stream of their own, by `draw_schedule`.
         "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
         "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
-        # Drawn by sim/tickets/campaign.py alone.
+        # Drawn only by sim/tickets/campaign.py.
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
-        # These are drawn for service addresses alone, by sim/addresses/campaign.py.
+        # Drawn only by sim/addresses/campaign.py.
         "service": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("lan",), inflict=_nothing_at_its_time),
         "linger": FaultKind(
             weight=0,

@@ -1,4 +1,4 @@
-"""Faults on demand: break, and repair. Names of nodes are those of gateways and clients."""
+"""Injects and repairs faults. A node is a gateway or a client, identified by its name."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from sim.observations import FaultInjected
 from sim.virtual_clock import MILLISECOND_NS
 
 _LEAVING_NS = 300 * MILLISECOND_NS
-"""From the operator's word to the end of the process."""
+"""From the request to leave the mesh to the end of the process."""
 _REFUSALS_MAX = 64
 _EXTRA_SERIALS = 1 << 32
 """Packets sent between steps are numbered from here, apart from a client's regular traffic."""
 
 
 class Faults:
-    """Breaks and repairs a cluster. Everything broken here is seen by the checkers."""
+    """Injects and repairs faults in a cluster, and notifies the checkers."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -42,18 +42,18 @@ class Faults:
             self._changed()
 
     def restart_host(self, name: str) -> None:
-        """Power on, with nothing left of before."""
+        """Power on, with an empty kernel and new daemons."""
         if not self._host(name).is_up:
             self._host(name).power_on()
             self._changed()
 
     def kill_gossipsa(self, name: str) -> None:
-        """gossipsa dies; kernel and IKE daemon go on, and remember."""
+        """Kill gossipsa. The kernel and the IKE daemon keep their state."""
         self._host(name).kill_process()
         self._changed()
 
     def start_gossipsa(self, name: str) -> None:
-        """The supervisor starts gossipsa again, with a fresh boot id."""
+        """Restart gossipsa, with a new instance ID."""
         self._host(name).start_process()
         self._changed()
 
@@ -68,10 +68,10 @@ class Faults:
         self._changed()
 
     def pause_host(self, name: str, duration_ns: int, *, clock_stands: bool = False) -> None:
-        """The host stands still and goes on after that time, as if nothing had been.
+        """Stall the whole host for that long.
 
         Args:
-            clock_stands: its clock stands still too, so that it cannot know. Else it sees time jump.
+            clock_stands: stop its clock too, so that it cannot notice the stall.
         """
         host = self._host(name)
         if not host.is_up or host.is_paused:
@@ -86,7 +86,7 @@ class Faults:
         self._cluster.clock.after(duration_ns, go_on)
 
     def pause_gossipsa(self, name: str, duration_ns: int) -> None:
-        """Only the gossipsa process stands still."""
+        """Stall only the gossipsa process."""
         process = self._host(name).process
         if process is None or not process.is_running:
             return
@@ -101,7 +101,7 @@ class Faults:
         self._cluster.clock.after(duration_ns, go_on)
 
     def slow_gossipsa(self, name: str, handling_ns: int, duration_ns: int) -> None:
-        """The process takes so long over every input; those that come meanwhile wait."""
+        """Make gossipsa take `handling_ns` for every input. Later inputs queue up."""
         process = self._host(name).process
         if process is None:
             return
@@ -115,7 +115,7 @@ class Faults:
         self._cluster.clock.after(duration_ns, be_quick)
 
     def leave(self, name: str, duration_ns: int) -> None:
-        """gossipsa is stopped in good order, and started again after that time; its host goes on."""
+        """Stop gossipsa cleanly, and restart it after that time. The host keeps running."""
         host = self._host(name)
         if host.process is None or not host.process.is_running:
             return
@@ -126,7 +126,7 @@ class Faults:
         clock.after(duration_ns, lambda: self.start_gossipsa(name))
 
     def jump_clock(self, name: str, forward_ns: int) -> None:
-        """The host's clock shows later all at once."""
+        """Make the host's clock jump forward."""
         if self._host(name).is_up:
             self._host(name).clock_jumps(forward_ns)
             self._changed()
@@ -172,7 +172,7 @@ class Faults:
             client.send_data(_EXTRA_SERIALS + self._extra_packets)
 
     def roam(self, client: str) -> None:
-        """The client's address changes."""
+        """Change the client's outer address."""
         if client in self._cluster.clients:
             self._cluster.roam(client)
             self._tell("roamed", client)
@@ -194,7 +194,7 @@ class Faults:
             self._cluster.replay_traffic(client)
 
     def drain(self, name: str) -> None:
-        """The operator has a gateway emptied, until he has it used again. gossipsa must be there."""
+        """Drain a gateway until `undrain`. Does nothing while its gossipsa is down."""
         host = self._host(name)
         if host.process is not None:
             host.is_drained = True
@@ -202,7 +202,7 @@ class Faults:
             host.process.feed(inputs.DrainRequested(draining=True))
 
     def undrain(self, name: str) -> None:
-        """The operator has it used again, and does not rest until gossipsa has heard it."""
+        """End a drain, also for a gossipsa that is down and starts later."""
         host = self._host(name)
         if host.is_drained:
             host.is_drained = False
@@ -219,7 +219,7 @@ class Faults:
             host.burst(client, known.endpoint.address, known.inner_address, packets)
 
     def reconnect(self, client: str, gateway: str) -> None:
-        """The client gives up what it had and connects to a gateway that is up and reached, from nothing."""
+        """Make the client drop its SAs and connect to a gateway, if that is up and reachable."""
         host = self._host(gateway)
         is_reached = self._cluster.network.passes(client, gateway, Traffic.IKE)
         if is_reached and host.is_up and not host.is_paused and host.ike_daemon is not None:
@@ -229,7 +229,7 @@ class Faults:
     # The network.
 
     def partition(self, *groups: Iterable[str]) -> list[Cut]:
-        """Groups of nodes that cannot reach each other, with any traffic, either way."""
+        """Cut all traffic between the groups, in both directions."""
         sides = [frozenset(group) for group in groups]
         cuts = [self._cluster.network.cut(one, other) for one in sides for other in sides if one is not other]
         self._tell("partitioned", " | ".join(",".join(sorted(side)) for side in sides))
@@ -241,7 +241,7 @@ class Faults:
         destinations: Iterable[str],
         traffic: frozenset[Traffic] = ALL_TRAFFIC,
     ) -> list[Cut]:
-        """Nothing passes from `sources` to `destinations`; the other direction is well."""
+        """Cut traffic from `sources` to `destinations`. The other direction keeps working."""
         sources, destinations = frozenset(sources), frozenset(destinations)
         self._tell("cut-one-way", f"{','.join(sorted(sources))} > {','.join(sorted(destinations))}")
         return [self._cluster.network.cut(sources, destinations, traffic)]
@@ -255,7 +255,7 @@ class Faults:
         return [network.cut([name], others, traffic), network.cut(others, [name], traffic)]
 
     def cut_clients(self, gateway: str, clients: Iterable[str]) -> list[Cut]:
-        """A gateway loses its way to clients, and is well otherwise."""
+        """Cut IKE and ESP between a gateway and these clients."""
         clients = frozenset(clients)
         network = self._cluster.network
         self._tell("clients-cut", f"{gateway} {','.join(sorted(clients))}")
@@ -265,7 +265,7 @@ class Faults:
         ]
 
     def mend(self, cuts: Iterable[Cut]) -> None:
-        """Repairs what a function above cut; nothing happens if that was healed already."""
+        """Repair cuts. Those that are already repaired are ignored."""
         network = self._cluster.network
         standing = [cut for cut in cuts if cut in network.cuts]
         for cut in standing:
@@ -274,12 +274,12 @@ class Faults:
             self._tell("mended", "")
 
     def weather(self, weather: Weather) -> None:
-        """Changes the network as a whole."""
+        """Set loss, duplication, delay and corruption for the whole network."""
         self._cluster.network.weather = weather
         self._tell("weather", f"loss {weather.loss:.0%}")
 
     def heal(self) -> None:
-        """Repairs everything: cuts, weather, hosts, daemons. No gateway is to be emptied any more."""
+        """Repair the network and all hosts and daemons, and end all drains."""
         self._cluster.network.cuts.clear()
         self._cluster.network.weather = Weather()
         for host in self._cluster.hosts.values():

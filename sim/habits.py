@@ -1,4 +1,4 @@
-"""What kinds of peers there are. The seed decides of which kind each client is."""
+"""The kinds of client. The seed decides which kind each client is."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ _NETWORK_ADDRESSES = 256
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Habits:
-    """One client's."""
+    """The behaviour and addresses of one client."""
 
     identity: str
-    """Clients that have the same one are connections of one peer."""
+    """Clients with the same identity are connections of one peer."""
     asks: bool
-    """False for one that never asks its gateway whether it lives, as strongSwan does not by itself."""
+    """Whether the client sends liveness checks (DPD), which strongSwan does not by default."""
     virtual_address: IpAddress | None
     """None for a site."""
     behind: tuple[TrafficSelector, ...]
-    """What lies behind it: first what no other client has."""
+    """The client's traffic selectors. The first is unique to this client."""
 
 
 def draw_habits(
     random: Random, number: int, *, quiet: float, sites: float, connections_a_peer: int = 1
 ) -> Habits:
-    """Draws those of the client with that number.
+    """Draw the habits of client `number`.
 
     Args:
-        quiet, sites: which part of all clients never ask, or are sites.
-        connections_a_peer: so many clients, one after the other, are one site, if more than 1.
+        quiet, sites: the shares of clients that send no liveness checks, and that are sites.
+        connections_a_peer: if above 1, this many consecutive clients are one site.
     """
     asks = random.random() >= quiet
     if connections_a_peer > 1:

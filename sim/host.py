@@ -1,6 +1,6 @@
-"""A gateway host: a kernel, an IKE daemon and a gossipsa process, which die alone or all together.
+"""A gateway host: a kernel, an IKE daemon and a gossipsa process.
 
-The kernel's SAs and the IKE daemon outlive a gossipsa process; nothing outlives the host.
+Either daemon can die alone, and the kernel then keeps its SAs. A power cut loses everything but the disk.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _IV_BYTES = 8
 
 
 class HostWorld(Protocol):
-    """What a host does to the world."""
+    """The calls that a host makes to the cluster."""
 
     def send_mesh(self, host: Host, destination: Endpoint, data: bytes) -> None: ...
 
@@ -73,7 +73,7 @@ class HostWorld(Protocol):
     def observe(self, observation: Observation) -> None: ...
 
     def start_process(self, host: Host, boot: BootId) -> Process:
-        """Makes core and driver of a new process."""
+        """Create the core and the driver of a new process."""
 
     def client_heard(self, client: str, host: Host) -> None:
         """The kernel accepted an ESP packet of the client."""
@@ -81,7 +81,7 @@ class HostWorld(Protocol):
     def break_streams(self, host: Host) -> None: ...
 
     def may_carry(self, host: Host, inner_address: IpAddress) -> None:
-        """From now on, packets for that address may leave the host."""
+        """Note that the host may send packets for that inner address from now on."""
 
 
 class Host:
@@ -111,13 +111,13 @@ class Host:
         self.boots = 0
         self.enrolment: Enrolment | None = None
         self.trust: TrustList | None = None
-        """The list kept on disk, if there is one."""
+        """The trust list on disk, if any."""
         self.members: tuple[Endpoint, ...] = ()
-        """Where members were, as kept on disk."""
+        """The members' endpoints, as stored on disk."""
         self.called_owners: tuple[GatewayInstance, ...] = ()
-        """Whose clients were told to come, as kept on disk."""
+        """The owners whose clients this gateway has redirected, as stored on disk."""
         self.is_drained = False
-        """The operator wants it emptied, as kept on disk."""
+        """Whether the gateway is drained, as stored on disk."""
         self._world = world
         self._trace = trace
         self._random_stream = random_stream
@@ -127,16 +127,16 @@ class Host:
         self._powered = 0
         self._ike_daemons = 0
         self.refusals: dict[Operation, deque[int]] = {}
-        """What the kernel will answer to the next requests of gossipsa: by operation, errors to come."""
+        """By operation: the errors with which the kernel will fail gossipsa's next requests."""
         self.step_faults = StepFaults()
 
     def random_stream(self, *purpose: object) -> Random:
-        """This host's stream for a purpose."""
+        """Return this host's random stream for a purpose."""
         return self._random_stream(self.name, *purpose)
 
     @property
     def backlog(self) -> int:
-        """Arrivals that a paused host has not looked at."""
+        """The number of packets that are queued while the host is paused."""
         return len(self._backlog)
 
     def note(self, text: str) -> None:
@@ -147,7 +147,7 @@ class Host:
         return address == self.ike_address
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
-        """Takes a service address, or gives it up."""
+        """Add or remove a service address. Only `ServiceHost` supports this."""
         raise AssertionError(f"{self.name} has no part in service addresses: {effect}")
 
     @property
@@ -178,7 +178,7 @@ class Host:
         self.start_process()
 
     def power_off(self) -> None:
-        """Everything is gone at once."""
+        """Kill both daemons and drop queued packets."""
         self.kill_process()
         self.kill_ike_daemon()
         self.is_up = False
@@ -187,7 +187,7 @@ class Host:
         self._broke("host-crashed")
 
     def start_process(self) -> None:
-        """A new gossipsa process, with a boot id of its own. It finds the IKE daemon as that is."""
+        """Start a new gossipsa instance, and tell it the state of the IKE daemon."""
         if self.process is not None or not self.is_up:
             return
         self.boots += 1
@@ -202,14 +202,14 @@ class Host:
         if self.ike_daemon is not None:
             resumed = any(True for _ in self.ike_daemon)
             process.feed(inputs.IkeDaemonStarted(resumed=resumed))
-            # The supervisor's socket kept what the daemon said of clients that came meanwhile.
+            # The supervisor's socket has buffered the HA messages about clients that connected meanwhile.
             for known in self.ike_daemon:
                 if known.told is None:
                     self.client_changed(known)
         self._read_counters_every(process)
 
     def kill_process(self) -> None:
-        """gossipsa dies alone."""
+        """Kill gossipsa only."""
         if self.process is not None:
             self.process.kill()
             self.process = None
@@ -217,7 +217,7 @@ class Host:
             self._broke("gossipsa-killed")
 
     def start_ike_daemon(self) -> None:
-        """A new IKE daemon without clients."""
+        """Start an IKE daemon without clients."""
         if self.ike_daemon is not None or not self.is_up:
             return
         self._ike_daemons += 1
@@ -232,7 +232,7 @@ class Host:
             self._feed_soon(inputs.IkeDaemonStarted(resumed=False))
 
     def kill_ike_daemon(self) -> None:
-        """The IKE daemon dies alone; the kernel goes on."""
+        """Kill the IKE daemon only. The kernel keeps forwarding."""
         if self.ike_daemon is None:
             return
         self.ike_daemon.stop()
@@ -242,7 +242,7 @@ class Host:
             self._feed_soon(inputs.IkeDaemonStopped())
 
     def pause(self, *, clock_stands: bool = False) -> None:
-        """The whole host stands still, as a virtual machine does; its clock goes on, or does not."""
+        """Stall the whole host, like a paused virtual machine. With `clock_stands`, its clock stops too."""
         self.is_paused = True
         if clock_stands:
             self.host_clock.stand()
@@ -251,7 +251,7 @@ class Host:
         self._broke("host-paused")
 
     def go_on(self) -> None:
-        """The host goes on, with what its network card still holds."""
+        """Resume the host, and deliver the packets that were queued meanwhile."""
         if not self.is_up or not self.is_paused:
             return
         self.is_paused = False
@@ -264,7 +264,7 @@ class Host:
             self.process.go_on()
 
     def clock_jumps(self, forward_ns: int) -> None:
-        """The monotonic clock shows later all at once."""
+        """Make the monotonic clock jump forward."""
         self.host_clock.jump(forward_ns)
         self._clock_changed("clock-jumped")
 
@@ -279,7 +279,7 @@ class Host:
         self._broke(what)
 
     def leave(self) -> None:
-        """The operator stops gossipsa in good order: it tells the mesh."""
+        """Ask gossipsa to leave the mesh, as on a clean shutdown."""
         self._feed(inputs.LeaveRequested())
         self._broke("gossipsa-leaves")
 
@@ -292,7 +292,7 @@ class Host:
         self._trace.mark(self.name, self.symbol)
         self._world.observe(FaultInjected(fault=what, node=self.name))
 
-    # What arrives from the network.
+    # Packets from the network.
 
     def receive_mesh(self, data: bytes, source: Endpoint) -> None:
         event = inputs.DatagramReceived(source=source, data=data)
@@ -348,7 +348,7 @@ class Host:
         elif opened is InboundDrop.EXPIRED:
             self._tell_limits()
 
-    # What the core, the daemon and the kernel send.
+    # Packets from the core, the IKE daemon and the kernel.
 
     def send_mesh(self, destination: Endpoint, data: bytes) -> None:
         self._world.send_mesh(self, destination, data)
@@ -357,7 +357,7 @@ class Host:
         self._world.send_frame(self, destination, data)
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None:
-        """From core or daemon: both speak from the IKE port."""
+        """Send from the IKE port, for the core or the IKE daemon, and show the IV to the checkers."""
         if not self.is_up or self.is_paused:
             return
         try:
@@ -379,7 +379,7 @@ class Host:
         self._world.send_to_client_or_gateway(self, destination.address, data, source=source, is_ike=True)
 
     def send_inner(self, client: str, inner_address: IpAddress) -> None:
-        """A packet for the client came from the inner network: it leaves if the kernel has an SA for it."""
+        """Forward a packet from the inner network to the client, if the kernel has an SA for it."""
         if not self.is_up or self.is_paused:
             return
         self._serial += 1
@@ -414,7 +414,7 @@ class Host:
         )
 
     def burst(self, client: str, remote: IpAddress, inner_address: IpAddress, packets: int) -> None:
-        """So many packets for the client leave at once, as far as the kernel lets them. None arrives."""
+        """Consume up to `packets` sequence numbers at once, within the packet limit. Nothing is delivered."""
         if not self.is_up or self.is_paused or not self.kernel.serves(remote, inner_address):
             return
         sa = self.kernel.outbound_sas(remote)[-1]
@@ -433,7 +433,7 @@ class Host:
     def _tell_limits(self) -> None:
         for event in self.kernel.take_limit_events():
             if self.ike_daemon is not None and self.process is None:
-                # Where gossipsa runs, it asks for the same.
+                # A running gossipsa requests this rekey itself.
                 self.ike_daemon.sa_expires(event.id.spi)
             self._feed_soon(
                 inputs.PacketLimitReached(
@@ -441,7 +441,7 @@ class Host:
                 )
             )
 
-    # What the IKE daemon tells.
+    # Events from the IKE daemon.
 
     def client_changed(self, daemon_session: DaemonSession) -> None:
         state = daemon_session.state_told
@@ -467,16 +467,16 @@ class Host:
         self._world.observe(ClientDismissed(client=daemon_session.name, gateway=self.name))
 
     def emptied(self, *, ends: bool) -> None:
-        """gossipsa passes clients and copies on, or no longer."""
+        """Tell the checkers that a drain begins or ends."""
         self._world.observe(GatewayEmptied(gateway=self.name, ends=ends))
 
     def expect_sign_of_life(self, spi: bytes, gateway: GatewayName) -> None:
-        """An answer to the probe with this SPI is a sign of life of `gateway`."""
+        """Treat a response with this SPI as the answer to a liveness probe of `gateway`."""
         self._signs_awaited[spi] = gateway
         while len(self._signs_awaited) > _PROBES_MAX:
             self._signs_awaited.popitem(last=False)
 
-    # What the driver reads.
+    # Sequence number counters.
 
     def read_counters(self) -> tuple[SaCounters, ...]:
         """Sequence numbers of all CHILD_SAs in the kernel, also of those whose IKE daemon died."""
@@ -510,7 +510,7 @@ class Host:
         self.clock.after(self.random_stream("counters", self.boots).randrange(COUNTER_INTERVAL_NS), read)
 
     def _fence_own_keys(self) -> None:
-        """As the daemon's counter reader: keys that were made here come to an end before others' numbers."""
+        """Set packet limits on keys negotiated here before they reach the lanes, as the daemon does."""
         near = [sa for sa in self.kernel.sas() if not self.is_own(sa.id.destination) and needs_fence(sa)]
         self.kernel.set_packet_limits([creator_limit(sa) for sa in near])
 

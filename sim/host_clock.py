@@ -1,7 +1,6 @@
-"""A host's monotonic clock: a function of virtual time that is each host's own.
+"""A host's monotonic clock, derived from the virtual time.
 
-It begins anywhere, runs a little too fast or too slow, jumps forward, and stands still while the host is
-suspended. It never goes back.
+It starts at any value, can drift and jump forward, and stops while the host is suspended. It never goes back.
 """
 
 from __future__ import annotations
@@ -12,10 +11,10 @@ _MILLION = 1_000_000
 
 
 class HostClock:
-    """What one boot of a host takes for time.
+    """The clock of one host, from one boot.
 
     Args:
-        uptime_ns: what it shows now.
+        uptime_ns: its initial reading.
     """
 
     def __init__(self, clock: VirtualClock, *, uptime_ns: int) -> None:
@@ -35,23 +34,23 @@ class HostClock:
         return self._shown_ns + virtual_ns
 
     def at_ns(self, shown_ns: int) -> int:
-        """When, in virtual time, it will show that much; now if it does already."""
+        """Return the virtual time at which the clock will read `shown_ns`; now if it already has."""
         missing_ns = max(0, shown_ns - self._shown_ns)
         at_ns = self._since_ns - -missing_ns * _MILLION // (_MILLION + self._drift_ppm)
         return max(at_ns, self._clock.now_ns)
 
     def drift(self, ppm: int) -> None:
-        """From now on it runs that much too fast; too slow if negative."""
+        """Run fast by `ppm` from now on, or slow if it is negative."""
         self._settle()
         self._drift_ppm = ppm
 
     def jump(self, forward_ns: int) -> None:
-        """As after a snapshot, or when time was stolen."""
+        """Jump forward, as after a snapshot or stolen CPU time."""
         self._settle()
         self._shown_ns += forward_ns
 
     def stand(self) -> None:
-        """Time does not pass, as in a suspended machine."""
+        """Stop the clock, as in a suspended machine."""
         self._settle()
         self._stands = True
 

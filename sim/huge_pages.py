@@ -1,4 +1,4 @@
-"""A thousand gateways take turns in gigabytes of memory: much of their time goes into finding pages."""
+"""Huge pages for large simulations, which otherwise spend much of their time on page lookups."""
 
 from __future__ import annotations
 
@@ -17,5 +17,5 @@ def use_huge_pages() -> None:
         addresses, permissions, _, _, _, *name = line.split()
         start, end = (int(each, 16) for each in addresses.split("-"))
         if permissions == "rw-p" and name in ([], ["[heap]"]) and end - start >= _HUGE_PAGE_BYTES:
-            # A refusal leaves all as it was.
+            # A failure is harmless: the pages stay as they are.
             madvise(start, end - start, _MADV_COLLAPSE)

@@ -1,4 +1,4 @@
-"""A simulated IKE daemon of a gateway: what charon does, as far as gossipsa can tell."""
+"""A gateway's simulated IKE daemon, which behaves like charon as far as gossipsa can observe."""
 
 from __future__ import annotations
 
@@ -26,41 +26,41 @@ from sim.virtual_clock import MILLISECOND_NS, VirtualClock
 
 CLIENT_ID_BYTES = 16
 _ADDRESSES_TOLD_MAX_NS = 1_000 * MILLISECOND_NS
-"""From the first word of a client until its virtual address is told: 0.7 s were seen of charon."""
+"""The longest delay from reporting a client to reporting its virtual IP. charon can take 0.7 s."""
 
 
 class DaemonWorld(Protocol):
-    """What the daemon does to its host."""
+    """The calls that the IKE daemon makes to its host."""
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None: ...
 
     def client_changed(self, daemon_session: DaemonSession) -> None:
-        """Told to gossipsa, if it runs."""
+        """Report a new or changed client to gossipsa, if that is running."""
 
     def client_deleted(self, daemon_session: DaemonSession) -> None: ...
 
     def client_dismissed(self, daemon_session: DaemonSession) -> None:
-        """Given up, though it lives."""
+        """Report that the daemon has dropped a client that is still alive."""
 
 
 class DaemonSession:
-    """One client of the daemon. `client` is what gossipsa calls it."""
+    """One client of the IKE daemon. `client` is the ID that gossipsa uses for it."""
 
     def __init__(self, client: ClientId) -> None:
         self.client = client
         self.session: IkeSession
         self.told: ClientState | None = None
-        """What gossipsa knows of it; None until it was told of it at all."""
+        """The state last reported to gossipsa; None before the first report."""
         self.follower: BootId | None = None
-        """The boot of gossipsa that follows it: events of other sessions are not understood."""
+        """The gossipsa instance that tracks this session. No other instance understands its events."""
         self.untold_spis: frozenset[int] = frozenset()
-        """Inbound SPIs of CHILD_SAs that the follower cannot know: made before it followed."""
+        """Inbound SPIs of the CHILD_SAs that predate the follower, which therefore does not know them."""
         self.has_told_addresses = True
-        """False until the virtual address of a client that has just connected is told."""
+        """False until the virtual IP of a new client has been reported."""
 
     @property
     def state_told(self) -> ClientState:
-        """What the follower can know of `state`."""
+        """The part of `state` that the follower can know."""
         children = tuple(child for child in self.state.children if child.inbound_spi not in self.untold_spis)
         state = msgspec.structs.replace(self.state, children=children)
         if self.has_told_addresses:
@@ -71,7 +71,7 @@ class DaemonSession:
         return msgspec.structs.replace(state, ike_sas=ike_sas)
 
     def rekey_untold(self) -> None:
-        """Replaces the CHILD_SAs that the follower cannot know by some that it does."""
+        """Rekey the CHILD_SAs that the follower does not know, so that it learns their successors."""
         for child in self.state.children:
             if child.inbound_spi in self.untold_spis:
                 self.session.rekey_child(child.outbound_spi)
@@ -86,7 +86,7 @@ class DaemonSession:
 
 
 class SimulatedIkeDaemon:
-    """Lives as long as its process; the SAs that it put into the kernel outlive it."""
+    """One IKE daemon process. The SAs that it installs in the kernel outlive it."""
 
     def __init__(
         self, *, world: DaemonWorld, kernel: SimulatedKernel, clock: VirtualClock, random: Random
@@ -97,23 +97,22 @@ class SimulatedIkeDaemon:
         self._random = random
         self._sessions: list[DaemonSession] = []
         self._found: dict[IkeSpis, DaemonSession | None] = {}
-        """Who had an IKE_SA when it was last looked for."""
+        """A cache of sessions by IKE SPIs."""
         self._stopped = False
         self._policies: Counter[Network] = Counter()
-        """Those that it made, and for how many clients. Whoever else deletes one finds that it is not made
-        anew."""
+        """The outbound policies installed, with reference counts. One deleted by others is not restored."""
         self._networks: dict[IkeSession, tuple[Network, ...]] = {}
-        """Behind each client."""
+        """The networks behind each client."""
 
     def __iter__(self) -> Iterator[DaemonSession]:
         return iter(self._sessions)
 
     def has_policy(self, network: Network) -> bool:
-        """True if a client that it has needs the outbound policy of that network."""
+        """Return whether one of the daemon's clients needs the outbound policy for that network."""
         return network in self._policies
 
     def serves(self, name: str) -> bool:
-        """True if a client of that name has a CHILD_SA here: whatever is sent to it has to be encrypted."""
+        """Return whether the named client has an active CHILD_SA here, so its traffic must be encrypted."""
         return any(
             known.name == name and known.state.children and not known.session.is_passive
             for known in self._sessions
@@ -137,9 +136,9 @@ class SimulatedIkeDaemon:
         remote: Endpoint,
         habits: Habits,
     ) -> ClientState:
-        """A client connects. Returns the state as the client sees it.
+        """Accept a new client, and return the state from the client's point of view.
 
-        It says that it has no other IKE_SA (INITIAL_CONTACT, RFC 7296 section 2.4): older ones end.
+        The client sends INITIAL_CONTACT (RFC 7296 section 2.4), so its older IKE_SAs are deleted.
         """
         for known in [known for known in self._sessions if known.name == name]:
             self._delete(known.session)
@@ -163,16 +162,17 @@ class SimulatedIkeDaemon:
     def import_client(
         self, client: ClientId, state: ClientState, *, is_passive: bool, follower: BootId
     ) -> DaemonSession:
-        """Takes a client over from elsewhere. Its SAs are the caller's to install."""
+        """Import a client from another gateway. The caller installs its SAs in the kernel."""
         added = self._add(client, state, is_passive=is_passive)
         added.told = state
         added.follower = follower
         return added
 
     def resynchronise(self, known: DaemonSession, *, follower: BootId) -> None:
-        """Tells a new follower of a client that it has no record of, which is a new client to it.
+        """Report a client as new to a restarted gossipsa that has no record of it.
 
-        CHILD_SAs cannot be told again, and are rekeyed for that: nobody was ever granted their numbers.
+        Existing CHILD_SAs cannot be reported again, so they are rekeyed. The new instance has no lanes for
+        them.
         """
         known.client = ClientId(self._random.randbytes(CLIENT_ID_BYTES))
         known.follower = follower
@@ -182,7 +182,7 @@ class SimulatedIkeDaemon:
         known.rekey_untold()
 
     def sa_expires(self, outbound_spi: int) -> None:
-        """The kernel tells charon too when an SA comes to its limit, and charon replaces the CHILD_SA."""
+        """Rekey a CHILD_SA that reaches its packet limit, as charon does on the kernel's expire event."""
         for known in self._sessions:
             known.session.rekey_child(outbound_spi)
 
@@ -194,7 +194,7 @@ class SimulatedIkeDaemon:
         del self._networks[known.session]
 
     def stop(self) -> None:
-        """The process dies."""
+        """Stop all sessions, because the process dies."""
         self._stopped = True
         for known in self._sessions:
             known.session.close()
@@ -212,7 +212,7 @@ class SimulatedIkeDaemon:
         if (known := self._with_ike_sa(header)) is not None:
             known.session.receive(header, data, source)
 
-    # What its sessions ask for.
+    # The `SessionOwner` interface.
 
     def send_ike(self, data: bytes, remote: Endpoint) -> None:
         if (known := self._with_ike_sa(decode_header(data))) is not None:
@@ -249,7 +249,7 @@ class SimulatedIkeDaemon:
         self._delete(session)
 
     def session_gave_up(self, session: IkeSession) -> None:
-        # As charon has it: the peer is dead, everything of it goes.
+        # Like charon, consider the peer dead and delete all its SAs.
         self._delete(session)
 
     def session_confused(self, session: IkeSession) -> None:
@@ -273,7 +273,7 @@ class SimulatedIkeDaemon:
         return added
 
     def _keep_policies(self, session: IkeSession, children: Iterable[ChildSa]) -> None:
-        """Every network behind a client has an outbound policy, from the first CHILD_SA to the last one."""
+        """Keep an outbound policy for each network behind a client, while any CHILD_SA needs it."""
         selectors = (selector for child in children for selector in child.remote_selectors)
         before, needed = self._networks.get(session, ()), tuple(map(covering_network, selectors))
         self._networks[session] = needed

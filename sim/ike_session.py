@@ -1,8 +1,8 @@
-"""One side of one client's IKE state: a client's, or that of its gateway's IKE daemon.
+"""One end of a client's IKE session, used by both the client and the gateway's IKE daemon.
 
-As RFC 7296 has it: one request under way at a time, retransmitted until answered; a request that comes again
-is answered with the cached response, whoever sends it; a message ID that is not expected is ignored. A
-passive session, as an import leaves it, ignores everything.
+It follows RFC 7296: one request is in flight at a time and is retransmitted until answered, a repeated
+request from any source gets the cached response, and unexpected message IDs are ignored. An imported session
+is passive, and ignores everything until it is activated.
 """
 
 from __future__ import annotations
@@ -52,35 +52,35 @@ class SessionOwner(Protocol):
     def send_ike(self, data: bytes, remote: Endpoint) -> None: ...
 
     def add_child(self, session: IkeSession, child: ChildSa, *, with_outbound: bool) -> None:
-        """Puts a new CHILD_SA into the kernel; without outbound, packets go on under the old one."""
+        """Install a new CHILD_SA. Without `with_outbound`, the old one keeps sending."""
 
     def add_outbound(self, session: IkeSession, child: ChildSa) -> None: ...
 
     def remove_child(self, session: IkeSession, child: ChildSa) -> None: ...
 
     def session_changed(self, session: IkeSession) -> None:
-        """`session.state` is new."""
+        """`session.state` has changed."""
 
     def session_moved(self, session: IkeSession, remote: Endpoint) -> None:
-        """The other side asked, authenticated, to be spoken to at `remote` from now on."""
+        """The peer sent an authenticated address update from `remote`."""
 
     def session_dismissed(self, session: IkeSession) -> None:
         """The other side deleted the IKE_SA."""
 
     def session_gave_up(self, session: IkeSession) -> None:
-        """A request was not answered, however often it was sent."""
+        """A request was still unanswered after the last retransmission."""
 
     def session_confused(self, session: IkeSession) -> None:
-        """The other side answered what this one did not ask."""
+        """The peer responded to a request that this side did not send."""
 
 
 @dataclass(slots=True, kw_only=True)
 class _Request:
-    """What is to be sent, and what its answer leads to."""
+    """A queued request, and the handler for its response."""
 
     exchange: ExchangeType
     build: Callable[[], tuple[Payload, ...] | None]
-    """The payloads; None if there is nothing to ask any more."""
+    """Returns the payloads, or None if the request is no longer needed."""
     complete: Callable[[Message], None]
     is_rekey: bool = False
 
@@ -126,9 +126,9 @@ class IkeSession:
         self._in_flight: _UnderWay | None = None
         self._closed = False
         self._pattern = state.children[-1] if state.children else None
-        """For what traffic there are CHILD_SAs."""
+        """A CHILD_SA that serves as the template for new ones."""
         self.rekeying_since_ns: int | None = None
-        """Since when a CREATE_CHILD_SA of ours is under way."""
+        """When our CREATE_CHILD_SA request was first sent, if one is in flight."""
 
     @property
     def is_stuck(self) -> bool:
@@ -136,13 +136,13 @@ class IkeSession:
         return self._in_flight is not None and self._in_flight.sendings >= _STUCK_SENDINGS
 
     def sendings_since(self, since_ns: int) -> int:
-        """How often the request that is under way was sent after that time."""
+        """Return how often the request in flight was transmitted after that time."""
         return sum(sent_ns > since_ns for sent_ns in self._in_flight.sent_ns) if self._in_flight else 0
 
-    # What this side wants.
+    # Exchanges that this side initiates.
 
     def check_peer(self) -> None:
-        """Sends an empty INFORMATIONAL, unless something is under way anyway."""
+        """Send an empty INFORMATIONAL request, unless another request is in flight."""
         if self._in_flight is None:
             self._ask(
                 _Request(
@@ -151,15 +151,13 @@ class IkeSession:
             )
 
     def rekey_child(self, outbound_spi: int) -> None:
-        """Replaces a CHILD_SA; nothing happens if it is gone when its turn comes. Tries again if the other
-        side rekeys something itself, as charon does.
-        """
+        """Rekey a CHILD_SA, if it still exists by then. Like charon, retry after a rekey collision."""
         old = self._child(outbound_spi)
         if old is not None:
             self._ask_for_child(old, is_rekey=True)
 
     def _ask_for_child(self, pattern: ChildSa, *, is_rekey: bool) -> None:
-        """Asks for a CHILD_SA for the traffic of another one, in place of which it is if `is_rekey`."""
+        """Request a CHILD_SA with the selectors of `pattern`, which it replaces if `is_rekey`."""
         inbound_spi = negotiation.new_esp_spi(self._random)
         nonce_i = negotiation.new_nonce(self._random)
 
@@ -210,12 +208,12 @@ class IkeSession:
                 lambda: self._ask_for_child(pattern, is_rekey=is_rekey),
             )
         elif is_rekey and _has_notify(answer, NotifyType.CHILD_SA_NOT_FOUND):
-            # RFC 7296 section 2.25.1: it is gone there. charon drops it, and asks for another one.
+            # RFC 7296 section 2.25.1: the peer has lost the CHILD_SA. charon drops it and creates a new one.
             self._remove_child(pattern.outbound_spi)
             self._ask_for_child(pattern, is_rekey=False)
 
     def rekey_ike(self) -> None:
-        """Replaces the IKE_SA. The old one goes without a Delete."""
+        """Rekey the IKE_SA. No Delete is sent for the old one."""
         spi = self._random.randbytes(negotiation.IKE_SPI_BYTES)
         nonce_i = negotiation.new_nonce(self._random)
         exchange_i = self._random.randbytes(32)
@@ -249,7 +247,7 @@ class IkeSession:
         )
 
     def update_addresses(self) -> None:
-        """Tells the other side that this one's address is another now (RFC 4555 section 3.5)."""
+        """Notify the peer of this side's new address (RFC 4555 section 3.5)."""
         self._ask(
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
@@ -259,7 +257,7 @@ class IkeSession:
         )
 
     def dismiss(self) -> None:
-        """Deletes the IKE_SA, as a daemon does that is shut down in good order."""
+        """Delete the IKE_SA, as a daemon does on a clean shutdown."""
         self._ask(
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
@@ -269,23 +267,23 @@ class IkeSession:
         )
 
     def close(self) -> None:
-        """Forgets everything without a word."""
+        """End the session without notifying the peer."""
         self._closed = True
         self._waiting.clear()
         self._finish()
 
     def activate(self, message_id_initiator: int) -> None:
-        """Ends passivity; the next request has that message ID."""
+        """Make a passive session active, with this message ID for its next request."""
         self.is_passive = False
         self._put_off()
         self._set_current(message_id_initiator=message_id_initiator)
 
     def expect(self, message_id: int, *, is_repeated: bool) -> None:
-        """The next request to take has that message ID: a later one than known, or the last once more."""
+        """Set the message ID of the peer's next request: a later one, or the last one if `is_repeated`."""
         under_way = self._in_flight
         self._put_off()
         if under_way is not None and under_way.spis == self.state.ike_sa.spis:
-            # The next one has its message ID: charon counts answers.
+            # The next request reuses this message ID, because charon advances it only on a response.
             self._set_current(message_id_initiator=under_way.message_id)
         expected = self.state.ike_sa.message_id_responder
         if message_id > expected or (is_repeated and message_id == expected - 1):
@@ -293,19 +291,19 @@ class IkeSession:
             self._report()
 
     def set_remote(self, remote: Endpoint) -> None:
-        """From now on the other side is there, for all IKE_SAs."""
+        """Set the peer's endpoint in all IKE_SAs."""
         ike_sas = tuple(msgspec.structs.replace(ike_sa, remote=remote) for ike_sa in self.state.ike_sas)
         self.state = msgspec.structs.replace(self.state, ike_sas=ike_sas)
 
     def set_local(self, local: Endpoint) -> None:
-        """From now on this side is there, for all IKE_SAs."""
+        """Set the local endpoint in all IKE_SAs."""
         ike_sas = tuple(msgspec.structs.replace(ike_sa, local=local) for ike_sa in self.state.ike_sas)
         self.state = msgspec.structs.replace(self.state, ike_sas=ike_sas)
 
-    # What arrives.
+    # Incoming messages.
 
     def receive(self, header: Header, data: bytes, source: Endpoint) -> None:
-        """A message with the SPIs of one of the session's IKE_SAs."""
+        """Handle a message for one of the session's IKE_SAs."""
         spis = IkeSpis(header.spi_i, header.spi_r)
         ike_sa = self._ike_sa(spis)
         if self._closed or self.is_passive or ike_sa is None:
@@ -341,8 +339,8 @@ class IkeSession:
         if (spis, message.message_id) != awaited:
             return
         if under_way is None or message.exchange != under_way.request.exchange:
-            # "received INFORMATIONAL response, but expected EXCHANGE_TYPE_UNDEFINED": charon gives the
-            # IKE_SA up if somebody else used the message ID of its next request.
+            # charon deletes the IKE_SA if another sender has used the message ID of its next request. It logs
+            # "received INFORMATIONAL response, but expected EXCHANGE_TYPE_UNDEFINED".
             self._finish()
             self._owner.session_confused(self)
             return
@@ -366,7 +364,7 @@ class IkeSession:
             return
         answer = self._seal(before, message.exchange, message.message_id, payloads, is_response=True)
         self._answered = {spis: (message.message_id, data, answer)}
-        # As charon's HA plugin has it: the message ID is told before the answer leaves.
+        # Like charon's ha plugin, report the message ID before sending the response.
         self._report()
         self._owner.send_ike(answer, source)
 
@@ -376,7 +374,7 @@ class IkeSession:
         if message.exchange != ExchangeType.CREATE_CHILD_SA:
             return (Notify(type=NotifyType.INVALID_SYNTAX),)
         if self.rekeying_since_ns is not None:
-            # RFC 7296 section 2.25: rekeys that cross.
+            # RFC 7296 section 2.25: a rekey collision.
             return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         if len(negotiation.body_of(message.payloads, PayloadType.SA)) == negotiation.IKE_SPI_BYTES:
             return self._answer_ike_rekey(message)
@@ -385,7 +383,7 @@ class IkeSession:
     def _answer_informational(self, message: Message, source: Endpoint) -> tuple[Payload, ...] | None:
         answer: list[Payload] = []
         if any(_has_notify(message, kind) for kind in NAT_DETECTION_TYPES):
-            # RFC 4555 section 3.5, and stock clients: who asks for it is told.
+            # Answer NAT detection payloads, as RFC 4555 section 3.5 requires and stock clients do.
             ike_sa = self.state.ike_sa
             answer += nat_detection_between(ike_sa.spis, source=ike_sa.local, destination=source)
         for payload in message.payloads:
@@ -426,7 +424,7 @@ class IkeSession:
             we_initiated=False,
         )
         self._set_children((*self.state.children, child))
-        # The initiator deletes the old one when it has the new one: until then it cannot read under that.
+        # Keep sending under the old SA until the initiator deletes it, which shows that it has the new one.
         self._owner.add_child(self, child, with_outbound=not is_rekey)
         return (
             negotiation.sa_payload(child.inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")),
@@ -452,7 +450,7 @@ class IkeSession:
             negotiation.exchange_payload(exchange_r),
         )
 
-    # Requests of ours.
+    # Sending requests.
 
     def _ask(self, request: _Request) -> None:
         self._waiting.append(request)
@@ -489,7 +487,7 @@ class IkeSession:
         self._owner.send_ike(under_way.data, self.state.ike_sa.remote)
 
     def _put_off(self) -> None:
-        """As charon when it is told a message ID: what it was asking is asked anew with the next request."""
+        """Requeue the request in flight, as charon does when it is given a message ID."""
         if self._in_flight is not None:
             self._waiting.appendleft(self._in_flight.request)
             self._finish()

@@ -1,7 +1,7 @@
-"""Kept schedules: each once broke a promise, and says to what in the core it has to come.
+"""Regression schedules: each once found a bug, and lists the places in the core that it must reach.
 
-A file has a line `SEED: SCHEDULE`, and one or more with a mark (`sim/marks.py`). After a change of the core a
-schedule may come to its marks no more: `aim` finds another seed with which it does.
+A file has a line `SEED: SCHEDULE`, then one mark per line (`sim/marks.py`). If a change to the core makes a
+schedule miss its marks, `aim` finds another seed that reaches them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _say = partial(print, flush=True)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kept:
-    """What is in one file."""
+    """One regression schedule file."""
 
     path: Path
     seed: int
@@ -41,21 +41,21 @@ class Kept:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """What came of one."""
+    """The result of running a regression schedule."""
 
     violation: Violation | None
     reproduction: str
     missed: tuple[str, ...]
-    """Marks to which it did not come."""
+    """The marks that the run did not reach."""
 
 
 def kept_schedules(folder: Path = KEPT) -> tuple[Kept, ...]:
-    """Raises ScheduleError or ValueError for a file that is none."""
+    """Read all schedules in a folder. Raises ScheduleError or ValueError for a malformed file."""
     return tuple(_read(path) for path in sorted(folder.glob("*.schedule")))
 
 
 def run_kept(kept: Kept, *, without: str | None = None) -> Run:
-    """Runs one.
+    """Run one regression schedule.
 
     Args:
         without: a mark whose statement is skipped during the run.
@@ -70,7 +70,7 @@ def run_kept(kept: Kept, *, without: str | None = None) -> Run:
 
 
 def aim(kept: Kept) -> Kept | None:
-    """The same schedule with the next seed with which it comes to all of its marks; None if none is near."""
+    """Return the schedule with the next seed that passes and reaches all marks; None if none is found."""
     for seed in range(kept.seed + 1, kept.seed + 1 + SEEDS_TRIED):
         candidate = replace(kept, seed=seed)
         run = run_kept(candidate)
@@ -80,7 +80,7 @@ def aim(kept: Kept) -> Kept | None:
 
 
 def draw_near_kept(seed: int) -> Schedule:
-    """A kept schedule whose faults come a little sooner or later: where one fault was, there are others."""
+    """Draw a regression schedule with slightly shifted times, to find bugs related to the original one."""
     random = RandomStreams(seed).stream("near kept")
     kept = random.choice(kept_schedules()).schedule
     faults = [
@@ -97,14 +97,14 @@ def look_through(
     without: str | None = None,
     say: Callable[[str], None] = _say,
 ) -> int:
-    """Runs kept schedules and says what came of each.
+    """Run regression schedules and print each result.
 
     Args:
-        aims: writes another seed into the file of one that misses a mark.
+        aims: write a new seed into the file of a schedule that misses a mark.
         without: a mark whose statement is skipped. The schedules that then fail show what it is for.
 
     Returns:
-        How many missed a mark, or broke a promise.
+        The number of schedules that missed a mark or found a violation.
     """
     wrong = 0
     for kept in schedules:

@@ -1,4 +1,4 @@
-"""A simulated gateway's kernel: the in-memory SAD, and what observers and faults want to know of it."""
+"""A simulated kernel: the in-memory SAD, with extra access for checkers and faults."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ _REMEMBERED_MAX = 1 << 16
 
 
 class SimulatedKernel(MemorySad):
-    """Lives as long as its host.
+    """The kernel of one host, from boot to power cut.
 
     Args:
-        carries: is told the first address of whatever SAs may carry packets to.
+        carries: called with the first address of each destination selector of a new SA.
     """
 
     def __init__(
@@ -29,8 +29,9 @@ class SimulatedKernel(MemorySad):
         self._carries = carries
         self._blocks: dict[OutboundBlock, None] = {}
         self._policies_of_ike_daemons: dict[Network, None] = {}
-        """They outlive SAs: a packet for which there is a policy and no SA is dropped. Without a policy it
-        leaves as it is."""
+        """Policies outlive SAs. A packet with a policy but no SA is dropped; one with neither leaves in the
+        clear.
+        """
 
     def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         for sa in sas:
@@ -55,7 +56,7 @@ class SimulatedKernel(MemorySad):
         return answers
 
     def change_policies(self, *, added: Iterable[Network] = (), deleted: Iterable[Network] = ()) -> None:
-        """An IKE daemon's outbound policies."""
+        """Add and delete an IKE daemon's outbound policies."""
         for network in deleted:
             self._policies_of_ike_daemons.pop(network, None)
         self._policies_of_ike_daemons.update(dict.fromkeys(added))
@@ -67,7 +68,7 @@ class SimulatedKernel(MemorySad):
         )
 
     def is_blocked(self, inner_address: IpAddress) -> bool:
-        """True if packets for that address are dropped on purpose."""
+        """Return whether an outbound block covers that address."""
         return any(
             int(selector.start) <= int(inner_address) <= int(selector.end)
             for block in self._blocks
@@ -84,7 +85,7 @@ class SimulatedKernel(MemorySad):
         return has_sa and not self.is_blocked(inner_address)
 
     def move_sa(self, old: SaId, new: NewSa) -> None:
-        """Gives an SA other addresses, as charon does it: deleted, and added with all that was counted."""
+        """Change an SA's addresses as charon does: delete it, and add it again with the same counters."""
         sa = self._sas.get(old)
         if sa is None:
             return
@@ -95,15 +96,15 @@ class SimulatedKernel(MemorySad):
         moved.soft, moved.hard, moved.is_dying, moved.is_used = sa.soft, sa.hard, sa.is_dying, sa.is_used
 
     def key_name(self, sa_id: SaId) -> str:
-        """Names the key of an SA, without telling it."""
+        """Return a digest that identifies an SA's key."""
         return _name_of(self._sending(sa_id).new.encryption_key)
 
     def source_of(self, sa_id: SaId) -> IpAddress:
-        """From where packets of an SA come."""
+        """Return the source address of an SA."""
         return self._sending(sa_id).new.source
 
     def _sending(self, sa_id: SaId) -> _Sa:
-        # A packet may leave towards another address than the SA's own: the client's packets came from there.
+        # A packet's destination may differ from the SA's, if the client's packets came from elsewhere.
         return self._sas.get(sa_id) or next(sa for known, sa in self._sas.items() if known.spi == sa_id.spi)
 
     def use_up(self, sa: KernelSa, packets: int) -> int:

@@ -73,7 +73,7 @@ def _find(mark: str) -> _Line:
 
 @contextmanager
 def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set[str]]:
-    """Yields the marks that were reached, which grow as the core runs.
+    """Instrument the core, and yield a set that collects the marks as they are reached.
 
     Args:
         without: a mark whose statement is skipped, with everything nested in it.
@@ -115,7 +115,7 @@ def watched(marks: Iterable[str], *, without: str | None = None) -> Iterator[set
 def _changed_functions(
     path: Path, marks: dict[int, str], without: str | None
 ) -> Iterator[tuple[FunctionType, CodeType]]:
-    """The functions of a module in which the marks are, and their code with a note before each of them."""
+    """Yield each marked function of a module, with its code recompiled with probes."""
     tree = ast.parse(path.read_text())
     owners = {_put_note(tree, number, mark, is_left_out=mark == without) for number, mark in marks.items()}
     codes = {
@@ -132,7 +132,7 @@ def _changed_functions(
 
 
 def _put_note(tree: ast.Module, number: int, mark: str, *, is_left_out: bool) -> tuple[str, ...]:
-    """Notes that a line is reached. Returns the names of the classes and the function around it."""
+    """Insert a probe at a line. Return the names of the enclosing classes and function."""
     names: list[str] = []
     is_in_function = False
     body: list[ast.stmt] = tree.body
@@ -152,14 +152,14 @@ def _put_note(tree: ast.Module, number: int, mark: str, *, is_left_out: bool) ->
     noted = ast.Expr(note)
     for node in ast.walk(noted):
         ast.copy_location(node, statement)
-    # Of one line, so that lines with other marks are not looked for in it.
+    # Give the probe a single line, so that the search for other marks does not descend into it.
     noted.end_lineno = statement.lineno
     guarded = next((each for each in _bodies(statement) if each and number < _first(each[0])), None)
     if guarded is None:
         # A statement of its own.
         body[index : index + is_left_out] = [noted]
     elif is_left_out and isinstance(statement, ast.If):
-        # A note is no truth: what the condition guards is never done.
+        # The probe returns None, so the guarded branch never runs.
         statement.test = ast.BoolOp(ast.And(), [statement.test, note])
     else:
         guarded[: len(guarded) * is_left_out] = [noted]

@@ -1,4 +1,4 @@
-"""The operator of a simulated mesh: issues identities, revokes them, and rotates its authority."""
+"""The authority of a simulated mesh, which issues the gateways' mesh identities."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _DAY_S = 86_400
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Enrolment:
-    """What the operator put on a gateway's disk."""
+    """The credentials on a gateway's disk."""
 
     keys: GatewayKeys
     identity: MeshIdentity
@@ -27,7 +27,7 @@ class Enrolment:
 
 
 class MeshAuthority:
-    """Its key and its newest trust list.
+    """The authority's key and its newest trust list.
 
     Args:
         draw: returns that many random bytes.
@@ -47,7 +47,7 @@ class MeshAuthority:
         keys: GatewayKeys | None = None,
         issued_s: int = START_S - _DAY_S,
     ) -> Enrolment:
-        """An identity for a gateway, for new keys unless it has some."""
+        """Issue a mesh identity for a gateway, with new keys unless `keys` is given."""
         keys = keys or GatewayKeys.from_seed(self._draw(SEED_BYTES))
         identity = issue(
             self.trust,

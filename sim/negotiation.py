@@ -50,11 +50,11 @@ def new_client_state(
     habits: Habits,
     random: Random,
 ) -> ClientState:
-    """What IKE_SA_INIT and IKE_AUTH with a client end in, as the gateway sees it.
+    """Return the gateway's state after IKE_SA_INIT and IKE_AUTH with a client.
 
     Args:
-        client: name of the client, and of its connection.
-        local: endpoint of the gateway.
+        client: the name of the client and of its connection.
+        local: the gateway's endpoint.
     """
     spis = IkeSpis(random.randbytes(IKE_SPI_BYTES), random.randbytes(IKE_SPI_BYTES))
     ike_sa = IkeSa(
@@ -133,7 +133,7 @@ def mirrored(state: ClientState) -> ClientState:
 
 
 def refusal_of(header: Header) -> bytes:
-    """The answer to an IKE_SA_INIT with a proposal that nobody accepts."""
+    """Return the NO_PROPOSAL_CHOSEN response to an IKE_SA_INIT request."""
     return encode_message(
         Message(
             spi_i=header.spi_i,
@@ -190,7 +190,7 @@ def rekeyed_ike_sa(
     exchange_r: bytes,
     we_initiated: bool,
 ) -> IkeSa:
-    """The successor of an IKE_SA; its message IDs begin anew (RFC 7296 section 2.18)."""
+    """Return the successor of an IKE_SA. Its message IDs restart at 0 (RFC 7296 section 2.18)."""
     return msgspec.structs.replace(
         old,
         spis=IkeSpis(spi_i, spi_r),

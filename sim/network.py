@@ -1,7 +1,7 @@
-"""The network between gateways and clients: datagrams that get lost, late, twice, changed, or never; streams.
+"""The network between gateways and clients: unreliable datagrams and reliable streams.
 
-Nothing here looks into what passes. Cuts say which node cannot send which traffic to which other, each
-direction for itself.
+Datagrams can be lost, delayed, duplicated or corrupted. Payloads are never inspected. A cut blocks some kinds
+of traffic between some nodes, in one direction.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ _CORRUPTED_KEPT_MAX = 1024
 
 
 class Traffic(Enum):
-    """What passes."""
+    """The kinds of traffic that a cut can block."""
 
     def __init__(self, word: str) -> None:
         self.word = word
 
     MESH = "mesh"
-    """Datagrams between the gossipsa daemons."""
+    """UDP between the gossipsa daemons."""
     STREAM = "stream"
-    """Streams between the gossipsa daemons."""
+    """TCP between the gossipsa daemons."""
     IKE = "ike"
     ESP = "esp"
 
@@ -56,28 +56,28 @@ class Cut:
 
 
 _PATIENCE_NS = 500 * MILLISECOND_NS
-"""What comes later than that, nobody waits for."""
+"""A packet that is delayed by more than this counts as lost."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Weather:
-    """How bad the network is, for all links alike. Probabilities are of one packet, one way."""
+    """The impairments of all links. Probabilities apply to each packet, one way."""
 
     loss: float = 0.0
     duplication: float = 0.0
     lateness: float = 0.0
-    """Probability that a packet is delayed by up to `late_ns` on top: it is overtaken then."""
+    """The probability that a packet is delayed by up to `late_ns` more, and so reordered."""
     late_ns: int = 80 * MILLISECOND_NS
     corruption: float = 0.0
-    """Probability that one bit of a datagram is turned over: whoever receives it must refuse it."""
+    """The probability that one bit of a datagram is flipped. The receiver must reject it."""
 
     @property
     def unheard(self) -> float:
-        """Share of the packets that do not come whole while others still wait for them."""
+        """The share of packets that are lost, corrupted or too late."""
         return self.unheard_within(_PATIENCE_NS)
 
     def unheard_within(self, patience_ns: int) -> float:
-        """The same of those that are not waited for so long."""
+        """Like `unheard`, for a receiver that waits only `patience_ns`."""
         too_late = self.lateness * max(0.0, 1 - patience_ns / self.late_ns) if self.late_ns else 0.0
         return self.loss + self.corruption + too_late
 
@@ -105,11 +105,11 @@ class _Stream:
 
 @dataclass(slots=True, kw_only=True)
 class NetworkCounts:
-    """What became of the packets."""
+    """Packet statistics."""
 
     sent: int = 0
     sent_mesh: int = 0
-    """Of these, between gossipsa daemons."""
+    """How many of the sent datagrams were mesh traffic."""
     lost: int = 0
     cut: int = 0
     duplicated: int = 0
@@ -120,7 +120,7 @@ class NetworkCounts:
 
 @dataclass(slots=True)
 class Network:
-    """All links. Nodes are known by name only; what arrives is handed to the callback of the sender."""
+    """All links between the named nodes. A packet is delivered by calling the sender's callback."""
 
     clock: VirtualClock
     streams: RandomStreams
@@ -129,11 +129,11 @@ class Network:
     cuts: list[Cut] = field(default_factory=list)
     counts: NetworkCounts = field(default_factory=NetworkCounts)
     corrupted: OrderedDict[bytes, None] = field(default_factory=OrderedDict)
-    """The last datagrams that were changed on their way, as they arrive."""
+    """The latest corrupted datagrams, as they are delivered."""
     _links: dict[tuple[str, str], _Link] = field(default_factory=dict)
     _connections: dict[tuple[str, str], _Stream] = field(default_factory=dict)
     _neighbours: dict[str, dict[str, None]] = field(default_factory=dict)
-    """By node, to and from whom streams lead."""
+    """By node: the nodes with which it has streams."""
 
     def cut(
         self, sources: Iterable[str], destinations: Iterable[str], traffic: frozenset[Traffic] = ALL_TRAFFIC
@@ -144,7 +144,7 @@ class Network:
         return cut
 
     def mend(self, cut: Cut) -> None:
-        """Nothing happens if it is mended already."""
+        """Remove a cut, if it still exists."""
         if cut in self.cuts:
             self.cuts.remove(cut)
 
@@ -172,7 +172,7 @@ class Network:
         self.counts.sent_mesh += traffic is Traffic.MESH
         link = self._links.get((source, destination)) or self._link(source, destination)
         draw, weather = link.random.random, self.weather
-        # All draws are made whatever they decide, so that a cut changes nobody's luck later.
+        # Always draw every number, so that a cut does not shift the link's random stream.
         lost = draw() < weather.loss
         duplicated = draw() < weather.duplication
         corrupted = draw() < weather.corruption
@@ -220,7 +220,7 @@ class Network:
         self.clock.at(stream.arrived_ns, arrive)
 
     def break_streams(self, one: str, other: str | None = None) -> None:
-        """Breaks the streams between two nodes, or all of one node: what is under way on them is lost."""
+        """Break the streams between two nodes, or all of one node. Frames in flight are lost."""
         for neighbour in self._neighbours.get(one, ()) if other is None else (other,):
             for ends in ((one, neighbour), (neighbour, one)):
                 stream = self._connections.get(ends)
@@ -248,7 +248,7 @@ class Network:
         return bytes(changed)
 
     def _delay_ns(self, link: _Link) -> int:
-        # As randrange(jitter_ns + 1) draws it, which takes three calls for it.
+        # An inlined randrange(jitter_ns + 1), which saves three function calls.
         draw, bits, jitter_ns = link.random.getrandbits, link.jitter_bits, link.jitter_ns
         extra_ns = draw(bits)
         while extra_ns > jitter_ns:

@@ -1,4 +1,4 @@
-"""What an all-knowing observer sees of a run. Checkers judge by these, and by the cluster itself."""
+"""The events of a run that checkers observe, in addition to the state of the cluster."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class EspSent(Observation, frozen=True):
 
 
 class SentUnsealed(Observation, frozen=True):
-    """A packet for a client left its gateway as it came from the inner network."""
+    """A packet for a client left a gateway unencrypted."""
 
     gateway: str
     client: str
@@ -32,9 +32,9 @@ class EspDelivered(Observation, frozen=True):
 
     client: str
     gateway: str
-    """Where it came from."""
+    """The gateway that sent the packet."""
     serial: int
-    """Every payload sent by any gateway has its own."""
+    """Unique among the payloads of all gateways."""
 
 
 class EspAccepted(Observation, frozen=True):
@@ -54,18 +54,18 @@ class IkeSealed(Observation, frozen=True):
     """SPIs of the IKE_SA; the direction is always gateway to client."""
     iv: bytes
     digest: bytes
-    """Of the whole message: a retransmission has the same."""
+    """A digest of the whole message, to recognise retransmissions."""
 
 
 class ClientConnected(Observation, frozen=True):
-    """A client made an IKE_SA with a gateway, from nothing."""
+    """A client established a new IKE_SA with a gateway."""
 
     client: str
     gateway: str
 
 
 class ClientMoved(Observation, frozen=True):
-    """A client obeyed a redirect."""
+    """A client confirmed a redirect."""
 
     client: str
     source: str
@@ -73,21 +73,21 @@ class ClientMoved(Observation, frozen=True):
 
 
 class ClientDismissed(Observation, frozen=True):
-    """A living client received the deletion of its IKE_SA, or was given up by its gateway's IKE daemon."""
+    """A live client received a Delete for its IKE_SA, or was dropped by its gateway's IKE daemon."""
 
     client: str
     gateway: str
 
 
 class GatewayEmptied(Observation, frozen=True):
-    """A gateway began to pass its clients and copies on, or (`ends`) takes some again."""
+    """A gateway began to drain or, with `ends`, was undrained."""
 
     gateway: str
     ends: bool
 
 
 class ClientForgotten(Observation, frozen=True):
-    """The IKE daemon of a gateway ended a client's IKE_SA: it got no answer, or was asked to."""
+    """A gateway's IKE daemon deleted a client's IKE_SA, after a timeout or on request."""
 
     client: str
     gateway: str

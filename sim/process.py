@@ -1,8 +1,7 @@
-"""One life of a gossipsa daemon: the real core, its inputs and its timer.
+"""One instance of the gossipsa daemon: the real core, its input queue and its timer.
 
-Inputs are handled one after the other as they come. A paused process keeps them, up to a bound, and handles
-them when it goes on, its overdue timer last: as the run loop of the real daemon does. A slow one takes its
-time for each, and those that come meanwhile wait.
+Inputs are handled in order. A paused process queues them, up to a limit, and handles them on resuming, before
+its overdue timer, as the real run loop does. A slow process takes a fixed time for each input.
 """
 
 from __future__ import annotations
@@ -40,8 +39,8 @@ class Process:
     """A running daemon, until `kill`.
 
     Args:
-        host_clock: all the time that the core knows.
-        carry_out: begins an effect; never calls back into the process before it returns.
+        host_clock: the core's only source of time.
+        carry_out: starts an effect. It must not call back into the process before it returns.
     """
 
     def __init__(
@@ -59,7 +58,7 @@ class Process:
         self.is_alive = True
         self.dropped = 0
         self.handling_ns = 0
-        """How long it takes over one input."""
+        """The time that handling one input takes."""
         self._clock = clock
         self._host_clock = host_clock
         self._random = random
@@ -78,11 +77,11 @@ class Process:
 
     @property
     def backlog(self) -> int:
-        """Inputs that wait."""
+        """The number of queued inputs."""
         return len(self._backlog)
 
     def feed(self, event: Input) -> None:
-        """Gives the core an input, now or when the process comes to it."""
+        """Pass an input to the core, or queue it if the process is paused or busy."""
         if not self.is_alive:
             return
         if not self._paused and not self._backlog and self._clock.now_ns >= self._free_ns:
@@ -98,13 +97,13 @@ class Process:
         self._paused = True
 
     def go_on(self) -> None:
-        """Schedules it again."""
+        """Resume the process."""
         self._paused = False
         self._drain()
         self.clock_changed()
 
     def clock_changed(self) -> None:
-        """The host's clock is not what it was: what is due by it comes at another time."""
+        """Reschedule the timer after the host's clock has jumped or changed its rate."""
         deadline_ns = self.core.next_deadline_ns()
         if self.is_running and deadline_ns is not None and deadline_ns <= self._host_clock.now_ns:
             self._wake()
@@ -113,7 +112,7 @@ class Process:
             self._arm()
 
     def kill(self) -> None:
-        """The process is gone; effects under way are left half done."""
+        """End the process. Effects in progress are left unfinished."""
         self.is_alive = False
         for scheduled in (self._timer, self._draining):
             if scheduled is not None:

@@ -1,4 +1,4 @@
-"""Randomness: one stream for each node, boot and purpose, so that no event disturbs the luck of others."""
+"""Independent random streams for each node, instance and purpose, so that one event shifts no others."""
 
 from __future__ import annotations
 

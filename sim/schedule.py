@@ -13,23 +13,23 @@ import re
 import msgspec
 
 HEALING_MS = 500
-"""From the end of the last fault to the healing of what is left."""
+"""From the end of the last fault until everything else is repaired."""
 _AT_MAX_MS = 3_600_000
 _NODES_MAX = 100
 
 
 class ScheduleError(Exception):
-    """A text that is no schedule."""
+    """A schedule is malformed."""
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """One thing done to a cluster."""
+    """One fault in a schedule."""
 
     at_ms: int
     kind: str
     arguments: tuple[str, ...] = ()
     lasts_ms: int = 0
-    """0 for what is done at once, and for what lasts until the healing."""
+    """0 for a fault that is instantaneous, or that lasts until the final repair."""
 
     def __str__(self) -> str:
         words = [str(self.at_ms), self.kind, *self.arguments]
@@ -37,7 +37,7 @@ class Fault(msgspec.Struct, frozen=True):
 
 
 class Schedule(msgspec.Struct, frozen=True):
-    """A cluster and what happens to it."""
+    """The size of a cluster and its faults."""
 
     gateways: int
     clients: int
@@ -62,10 +62,10 @@ class Schedule(msgspec.Struct, frozen=True):
 
 
 def parse_schedule(text: str) -> Schedule:
-    """Reads what str() of a schedule wrote.
+    """Parse the output of `str(schedule)`.
 
     Raises:
-        ScheduleError: it is none.
+        ScheduleError: the text is malformed.
     """
     first, *others = [part.strip() for part in text.split(";")]
     sizes = re.fullmatch(r"g(\d+) c(\d+)", first)

@@ -1,8 +1,7 @@
-"""What simulated gateways compute for each other: with a thousand of them on one core, the same all the time.
+"""Caches the public-key operations that all simulated gateways would otherwise repeat.
 
-A signature is verified once, not by every gateway that hears of it; of two gateways that agree on a secret,
-the second one is told it. This concerns how fast a run is, and nothing that happens in it: the core knows
-nothing of it.
+Each signature is verified once for all gateways, and each X25519 secret is computed once for both sides. This
+only makes runs faster. The core sees the same results.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ _AGREED_MAX = 1 << 16
 
 @contextmanager
 def shared_crypto() -> Iterator[None]:
-    """Libsodium's Ed25519 verification and X25519 remember what they were asked, as long as this lasts."""
+    """Cache libsodium's Ed25519 verification and X25519 within this context."""
     verify, multiply, base = (
         bindings.crypto_sign_open,
         bindings.crypto_scalarmult,

@@ -1,7 +1,7 @@
-"""Makes a failing schedule short: fewer faults, fewer nodes, shorter durations, as long as it fails alike.
+"""Shrinks a failing schedule to fewer faults, fewer nodes and shorter durations.
 
-Delta debugging (Zeller and Hildebrandt 2002) on the list of faults, then on sizes and durations. Runs are
-deterministic, so that every answer is final.
+Uses delta debugging (Zeller and Hildebrandt 2002) on the list of faults, then reduces sizes and durations.
+Runs are deterministic, so each candidate needs only one run.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def shrink(schedule: Schedule, fails: Callable[[Schedule], bool], *, runs_max: i
 
 
 def _without_faults(schedule: Schedule, fails: Callable[[Schedule], bool]) -> Schedule:
-    """Drops as many faults at once as possible; in the end none can be dropped alone."""
+    """Drop faults in ever smaller chunks, until no single fault can be dropped."""
     chunk = max(1, len(schedule.faults) // 2)
     while True:
         start, dropped = 0, False

@@ -1,4 +1,4 @@
-"""How fast the simulator is: simulated seconds a real second, for a mesh of any size, without checkers."""
+"""Measures the simulator's speed in simulated seconds per CPU second, without checkers."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from sim.shared_crypto import shared_crypto
 from sim.virtual_clock import SECOND_NS
 
 BENCH_SIZES = ((5, 50), (20, 400), (50, 1_000))
-"""Gateways and clients: about a minute in all."""
+"""Numbers of gateways and clients. Together they take about a minute."""
 FULL_SIZES = (*BENCH_SIZES, (1_000, 20_000))
-"""With the last one, half an hour and 13 GB."""
+"""The last size takes half an hour and 13 GB."""
 
 _PACKET_INTERVAL_NS = 10 * SECOND_NS
 _PEER_CHECK_INTERVAL_NS = 30 * SECOND_NS
@@ -30,28 +30,28 @@ _MEETING_A_GATEWAY_NS = SECOND_NS // 100
 _SETTLING_S_MAX = 30
 _CALM_S = 3
 _CALM = 1.05
-"""At rest, the busiest of so many seconds has at most so many times the events of the calmest."""
+"""The mesh has settled when the event counts of `_CALM_S` seconds differ by at most this factor."""
 _ASKED = 16
-"""Gateways asked whom they know."""
+"""How many gateways are sampled for their number of known members."""
 _say = partial(print, flush=True)
 
 
 class Speed(NamedTuple):
-    """Simulated seconds a second of one core."""
+    """Simulated seconds per CPU second."""
 
     at_rest: float
-    """When all have found each other and their clients, and nothing happens."""
+    """In a settled, idle mesh."""
     with_a_death: float
-    """From when a gateway dies."""
+    """After one gateway has died."""
 
 
 def measure(
     *, gateways: int, clients: int, simulated_s: float, seed: int = 0, say: Callable[[str], None] = _say
 ) -> Speed:
-    """Runs a mesh that comes to rest, and in which one gateway dies then.
+    """Let a mesh settle, measure it, then crash one gateway and measure again.
 
-    Clients send and get a packet every ten seconds, and check their gateway every thirty: what is measured is
-    gossipsa, not ESP.
+    Clients exchange a packet every 10 s and a liveness check every 30 s, so that the result measures gossipsa
+    rather than ESP.
     """
     settings = ClusterSettings(
         gateways=gateways,
@@ -117,7 +117,7 @@ def _measure(cluster: Cluster, simulated_s: float, say: Callable[[str], None]) -
 
 
 def _settle(cluster: Cluster) -> int:
-    """Runs until one second is like the other. Returns how many that took."""
+    """Run until the event rate is steady, and return the number of seconds that took."""
     events: list[int] = []
     while len(events) < _SETTLING_S_MAX:
         steps = cluster.clock.steps
@@ -131,7 +131,7 @@ def _settle(cluster: Cluster) -> int:
 
 @contextmanager
 def _no_collections() -> Iterator[None]:
-    """Looks for no garbage cycles: there are few, and to look through a thousand gateways takes seconds."""
+    """Disable garbage collection: cycles are rare, and scanning 1,000 gateways takes seconds."""
     gc.disable()
     try:
         yield

@@ -1,4 +1,4 @@
-"""The standard campaign: random schedules of all faults with checkers on, then healing, and rest in time."""
+"""The standard campaign: a random schedule of faults, after which the mesh must settle in time."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ from sim.tickets.cluster import TicketCluster
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 FAULTS_MS = 12_000
-"""Faults begin within so much time after the warm-up."""
+"""Faults begin within this time after the warm-up."""
 _BETWEEN_MS = 1_500
 _WORST_MOMENT_MS = 1_500
-"""What happens so soon after a death happens before the verdict, or during claim and redirect."""
+"""A fault this soon after a crash falls into failure detection, the claim or the redirect."""
 _REST_S = 30
 _RUN_ON_EVERY = 10
-"""One seed in so many runs on after the mesh has come to rest."""
+"""One seed in this many keeps running after the mesh has settled."""
 _PATIENCE = Patience(served_again_ns=20 * SECOND_NS, settled_ns=24 * SECOND_NS, may_lose_clients=True)
 _CLUSTER = ClusterSettings(
     packet_interval_ns=150 * MILLISECOND_NS,
@@ -45,9 +45,9 @@ _CLUSTER = ClusterSettings(
     sites=0.25,
     swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS),
 )
-"""At the interval of the profile, a sixth of all events would be more pings between gateways that live."""
+"""The watch interval is longer than the profile's, whose extra pings would be a sixth of all events."""
 _SITES_WITH_SEVERAL = 0.15
-"""Part of all seeds in which every two clients are two connections of one site."""
+"""The share of seeds in which each pair of clients is two connections of one site."""
 _WITH_STEP_FAULTS = 0.5
 """The share of seeds in which procedures take time for each step and may be interrupted."""
 _INTERRUPTIONS_MAX = 4

@@ -1,4 +1,4 @@
-"""The timeline of a run: what was broken when, who owned each client under which epoch, and how it moved."""
+"""The timeline of a run: its faults, and each client's owners, epochs and moves."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _MESSAGES_A_BAR = 6
 
 
 class Timeline:
-    """Watches a cluster and writes into its trace what a reader wants to know; changes nothing of the run."""
+    """Adds ownership changes and chart rows to a cluster's trace, without affecting the run."""
 
     observes = ()
 
@@ -44,7 +44,7 @@ class Timeline:
         self._messages = 0
 
     def observe(self, observation: Observation) -> None:
-        """Nothing to do: the trace has it."""
+        """Do nothing: the trace already has the observation."""
 
     def sample(self) -> None:
         trace = self._cluster.trace
@@ -67,7 +67,7 @@ class Timeline:
         trace.mark("msgs", _BARS[bar])
 
     def settle(self) -> None:
-        """Nothing to judge."""
+        """Do nothing: the timeline checks no property."""
 
     @staticmethod
     def _symbol(holders: dict[str, ClientStatus]) -> str:
@@ -81,7 +81,7 @@ class Timeline:
 
 
 def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
-    """Runs a schedule again and yields lines for people."""
+    """Run a schedule, and yield its timeline, chart and result as lines of text."""
     outcome = run_schedule(schedule, seed, make_watchers=(Timeline,))
     trace = outcome.cluster.trace
     yield from trace.lines()

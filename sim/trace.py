@@ -1,4 +1,4 @@
-"""What happened, in order: a hash over all of it, and the part that people want to read."""
+"""The trace of a run: a hash of all events, and readable notes of the important ones."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _COLUMNS_MAX = 160
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Note:
-    """One event worth a line."""
+    """One line of the timeline."""
 
     at_ns: int
     node: str
@@ -36,25 +36,25 @@ class Trace:
         self._copy_to = copy_to
         self.notes: list[Note] = []
         self.counts: Counter[str] = Counter()
-        """By node and event: how often it happened."""
+        """How many notes began with each word, which is the event's name."""
         self._rows: dict[str, list[tuple[int, str]]] = {}
 
     def record(self, node: str, event: str, data: bytes = b"") -> None:
-        """Something that happened. `data` is what passed, hashed too."""
+        """Add an event and its packet data to the hash."""
         self._hash.update(f"{self._clock.now_ns} {node} {event} {len(data)} ".encode() + data)
         if self._copy_to is not None:
             digest = hashlib.blake2b(data, digest_size=4).hexdigest()
             self._copy_to.write(f"{self._clock.now_ns} {node} {event} {len(data)} {digest}\n")
 
     def note(self, node: str, text: str) -> None:
-        """Something that happened and that a reader wants to know."""
+        """Add an event to the hash and to the timeline."""
         self.record(node, text)
         self.counts[text.split(" ", 1)[0]] += 1
         if len(self.notes) < _NOTES_MAX:
             self.notes.append(Note(at_ns=self._clock.now_ns, node=node, text=text))
 
     def remark(self, node: str, text: str) -> None:
-        """Something for readers that is no event of the run: the hash knows nothing of it."""
+        """Add a line to the timeline without changing the hash."""
         if len(self.notes) < _NOTES_MAX:
             self.notes.append(Note(at_ns=self._clock.now_ns, node=node, text=text))
 
@@ -69,7 +69,7 @@ class Trace:
         return self._hash.copy().hexdigest()
 
     def lines(self, *, lines_max: int = 200) -> list[str]:
-        """The notes; equal ones within 100 ms are one line."""
+        """Format the notes, merging equal ones within 100 ms into one line."""
         lines: list[str] = []
         counted: dict[tuple[int, str, str], int] = {}
         for note in self.notes:
@@ -94,7 +94,7 @@ class Trace:
         return texts
 
     def chart(self) -> list[str]:
-        """One row a node, one column for a piece of time: what the node did then."""
+        """Draw each node's state over time, with one row for each node."""
         duration_ns = self._clock.now_ns - SECOND_NS
         column_ns = max(_COLUMN_NS, -(-duration_ns // _COLUMNS_MAX))
         columns = max(1, duration_ns // column_ns)

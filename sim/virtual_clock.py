@@ -1,4 +1,4 @@
-"""Virtual time: events in the order of (time, sequence), and nothing else decides the order."""
+"""The virtual clock. Events run in order of time, and then in the order of scheduling."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Action = Callable[[], None]
 
 
 class Scheduled(msgspec.Struct):
-    """An event to come, that can be called off."""
+    """A scheduled event that can be cancelled."""
 
     action: Action | None
 
@@ -25,7 +25,7 @@ class Scheduled(msgspec.Struct):
 
 
 class VirtualClock:
-    """Time, and the queue of what happens in it. It starts at one second: zero is easily taken for never."""
+    """The virtual time and its event queue. It starts at one second, since zero may be read as "never"."""
 
     def __init__(self) -> None:
         self.now_ns = SECOND_NS
@@ -54,7 +54,7 @@ class VirtualClock:
         self.after(interval_ns if first_ns is None else first_ns, tick)
 
     def run_until(self, end_ns: int) -> None:
-        """Runs all events up to and including `end_ns`, then stands there."""
+        """Run all events up to and including `end_ns`, and advance the clock to that time."""
         queue = self._queue
         while queue and queue[0][0] <= end_ns:
             self.now_ns, _, scheduled = heappop(queue)

@@ -1,5 +1,5 @@
-"""Service addresses on a virtual LAN: the core that decides about them, alone, under faults.
+"""Simulations of service addresses.
 
-Membership is played, not run: who cannot reach a gateway takes it for dead after a while. So a second of it
-costs next to nothing, and thousands of faults can be tried.
+`service_cluster` adds service addresses to the full simulator, and `campaign` draws faults for it. `lan` runs
+the core's address election alone, with scripted membership, which is cheap enough for thousands of faults.
 """

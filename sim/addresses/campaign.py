@@ -1,4 +1,4 @@
-"""The standard campaign with clients that connect to service addresses, and with what can befall those."""
+"""The standard campaign, with clients that connect to service addresses and faults of those addresses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _FAULTS_MAX = 3
 
 
 def draw_service_schedule(seed: int) -> Schedule:
-    """The faults of a seed of the standard campaign, and up to three of addresses."""
+    """Draw the seed's standard schedule, and add up to three service address faults."""
     drawn = draw_schedule(seed)
     random = RandomStreams(seed).stream("service schedule")
     gateways = [f"g{number}" for number in range(1, drawn.gateways + 1)]

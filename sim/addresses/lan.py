@@ -1,4 +1,4 @@
-"""Hosts on one LAN, each with the core's `ServiceAddresses`, on a virtual clock."""
+"""Hosts on one virtual LAN, each running only the core's `ServiceAddresses`."""
 
 from __future__ import annotations
 
@@ -38,13 +38,13 @@ _STEP_MAX_NS = 20 * MS
 
 
 class Host:
-    """One gateway. Its peers are what it sees of the others.
+    """One gateway. It also stands in for the membership and replication that `ServiceAddresses` uses.
 
     Attributes:
-        has: the service addresses on its interface, and the counters of their epochs.
-        is_on: it has power; its IKE daemon runs unless `has_charon` is False.
-        refuses: it can take no address now.
-        serves: an address at which it has a client.
+        has: the service addresses on its interface, with their epoch counters.
+        is_on: the host has power; its IKE daemon runs unless `has_charon` is False.
+        refuses: requests to add an address fail.
+        serves: an address at which the host has a client.
     """
 
     def __init__(self, lan: Lan, number: int) -> None:
@@ -66,7 +66,7 @@ class Host:
         self.outbox = Outbox()
         self.wake_ns: int | None = None
 
-    # Peers
+    # The membership and replication interfaces.
 
     def is_alive(self, name: GatewayName) -> bool:
         return self.seen.get(name) == "alive"
@@ -99,21 +99,21 @@ class Host:
         return GatewayInstance(name, self.lan.hosts[name].boot) if name in self.seen else None
 
     def place_together(self, takers: object) -> None:
-        """Copies are of no concern here."""
+        """Do nothing: replication is not simulated."""
 
     def is_released(self, client: object) -> bool:
-        """There are no copies to which one could be left."""
+        """Return False: there are no replicas to release a client to."""
         return False
 
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
-        """Of clients nothing but their addresses matters here."""
+        """Yield a placeholder record if the host has a client at the address."""
         if self.serves == address:
             yield cast(OwnedRecord, SimpleNamespace(could_be_taken_by=lambda _: False, copies=()))
 
-    # Power
+    # Power and running the core.
 
     def start(self) -> None:
-        """Boots, with whatever addresses its interface has."""
+        """Boot, keeping any addresses that are on the interface."""
         self.is_on = True
         self.boots += 1
         self.wake_ns = None
@@ -142,7 +142,7 @@ class Host:
         )
 
     def stop(self, *, keeps: bool = False) -> None:
-        """Loses power. `keeps`: its configuration gives it its addresses again when it boots."""
+        """Lose power. With `keeps`, the host's own configuration restores its addresses at boot."""
         self.is_on = False
         self.core = None
         self.has = dict.fromkeys(self.has, 0) if keeps else {}
@@ -151,7 +151,7 @@ class Host:
         self.run(lambda core, now_ns: core.handle(event, now_ns=now_ns))
 
     def run(self, step: Callable[[ServiceAddresses, int], None]) -> None:
-        """One run of the core, as the gateway's composition makes it."""
+        """Run one step of the core in the way that `Gateway` does, and carry out its effects."""
         core, now_ns = self.core, self.lan.now_ns
         if core is None:
             return
@@ -205,14 +205,13 @@ class Host:
 
 
 class Lan:
-    """The network, and all that happens on it.
+    """The network, its event queue and its faults.
 
     Attributes:
-        hosts: by name.
-        neighbours: whose hardware address the caches have.
-        cut: pairs of hosts between which no mesh traffic passes. IKE does, unless `is_deaf`.
-        loss: share of the messages between gateways that are lost.
-        stolen: addresses that were taken though an IKE daemon answered there, to whom it was asked.
+        neighbours: by service address, the host that the neighbour caches point to.
+        cut: pairs of hosts between which no mesh traffic passes. IKE passes unless `is_deaf`.
+        loss: the share of mesh messages that are lost.
+        stolen: a line for each address that was taken from a host whose IKE daemon was running.
     """
 
     def __init__(
@@ -240,7 +239,7 @@ class Lan:
         heappush(self._events, event)
 
     def run(self, duration_ns: int) -> None:
-        """Lets so much time pass."""
+        """Advance the virtual time."""
         end_ns = self.now_ns + duration_ns
         while self._events and self._events[0][0] <= end_ns:
             self.now_ns, _, call = heappop(self._events)
@@ -251,7 +250,7 @@ class Lan:
         return one.is_on and other.is_on and frozenset((one.name, other.name)) not in self.cut
 
     def send(self, sender: Host, to: GatewayName, message: AddressMessage | object) -> None:
-        """Over the mesh."""
+        """Send a mesh message."""
         if self.loss and self.random.random() < self.loss:
             return
         there, boot = self.hosts[to], GatewayInstance(sender.name, sender.boot)
@@ -263,7 +262,7 @@ class Lan:
         self.after(self.random.randrange(_TRAVEL_MIN_NS, _TRAVEL_MAX_NS), arrive)
 
     def ask(self, asker: Host, probe: ProbeIke) -> None:
-        """An IKE daemon for a sign of life."""
+        """Send a liveness probe to an IKE daemon."""
 
         def answer() -> None:
             there = self._at(probe.address)
@@ -275,11 +274,11 @@ class Lan:
         self.after(self.random.randrange(2 * _TRAVEL_MIN_NS, 2 * _TRAVEL_MAX_NS), answer)
 
     def holders(self, address: IpAddress) -> list[GatewayName]:
-        """Who has an address, and power."""
+        """Return the running hosts that have the address on their interface."""
         return [host.name for host in self.hosts.values() if host.is_on and address in host.has]
 
     def held(self, address: IPv4Address | IpAddress) -> list[GatewayName]:
-        """Whose core holds an address."""
+        """Return the gateways whose core has the address in state HELD."""
         return [
             host.name
             for host in self.hosts.values()
@@ -288,7 +287,7 @@ class Lan:
         ]
 
     def note_taken(self, taker: Host, address: IpAddress) -> None:
-        """A living IKE daemon at an address is a veto, for whoever takes it without its holder's consent."""
+        """Add to `stolen` if another gateway has the address and a running IKE daemon."""
         for other in self.hosts.values():
             is_served = other.is_on and other.has_charon and address in other.has
             if other is not taker and is_served and other.core is not None:
@@ -301,13 +300,13 @@ class Lan:
         there = self.neighbours.get(address)
         if there is not None and there.is_on and address in there.has:
             return there
-        # The cache ages out, and whoever has the address answers.
+        # The cache entry expires, and any host that has the address answers the next query.
         return next((host for host in self.hosts.values() if host.is_on and address in host.has), None)
 
-    # Membership
+    # Scripted membership.
 
     def _look(self, before: frozenset[tuple[GatewayName, GatewayName]]) -> None:
-        """Whoever is out of reach is suspected after a while, and then taken for dead."""
+        """Schedule membership changes: an unreachable host is first suspected, then declared dead."""
         reach = frozenset(
             (one.name, other.name)
             for one in self.hosts.values()
@@ -327,7 +326,7 @@ class Lan:
         if host.core is None or (state == "alive") is not self.connected(host, there):
             return
         if state == "alive" and host.is_live(other) and host.boots_seen.get(other) != there.boot:
-            # It was started again before anybody missed it.
+            # The gateway restarted before it was declared dead.
             host.seen[other], host.boots_seen[other] = state, there.boot
             host.run(lambda core, now_ns: core.gateway_restarted(other, now_ns=now_ns))
         if host.seen.get(other) == state:

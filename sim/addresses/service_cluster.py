@@ -1,8 +1,8 @@
-"""A cluster whose clients connect to service addresses, on a network that may be wrong about where those are.
+"""A cluster whose clients connect to service addresses, on a network that may route them wrongly.
 
-Whoever takes an address tells so to all that it reaches: after a partition clients of each side send to
-another gateway. A host that has no power, or gave the address up, is forgotten when somebody else answers for
-it; but caches and routes may keep it for longer, or change their mind all the time.
+A gateway that takes an address announces it to every node that it reaches, so the two sides of a partition
+may send to different gateways. Nodes normally switch when the holder is gone and another host answers for the
+address. Faults can keep a stale neighbour entry or route, or make it flap.
 """
 
 from __future__ import annotations
@@ -36,16 +36,16 @@ _STEP_MIN_NS = 1 * MILLISECOND_NS
 _STEP_MAX_NS = 20 * MILLISECOND_NS
 _PAUSED_NS = 5 * MILLISECOND_NS
 _TURNING_NS = OPEN_NS + 200 * MILLISECOND_NS
-"""A way that was tried holds for so long, and the call travels."""
+"""How long a path probe stays valid, plus the travel time of a redirect."""
 
 
 class ServiceHost(Host):
     """A gateway with a service address of its own.
 
     Attributes:
-        home: belongs to it.
-        has: the service addresses on its interface, and the counters of their epochs.
-        denies: it can take none now.
+        home: its own service address.
+        has: the service addresses on its interface, with their epoch counters.
+        denies: requests to add an address fail.
     """
 
     def __init__(self, name: str, *, world: ServiceCluster, **parts: Any) -> None:
@@ -62,11 +62,11 @@ class ServiceHost(Host):
         return super().is_own(address) or address in SERVICE_NETWORK
 
     def is_here(self, address: IpAddress) -> bool:
-        """True if what is sent there is for this host."""
+        """Return whether this host accepts packets for the address."""
         return address == self.ike_address or address in self.has
 
     def power_on(self) -> None:
-        """As `gossipsa addresses boot` has it: its own address is taken if nobody answers there."""
+        """Boot, and take the home address unless it is in use, as `gossipsa addresses boot` does."""
         holder = self._lan.gateway_at(self.home, self)
         if holder is None or not self._lan.network.passes(self.name, holder.name, Traffic.IKE):
             self._take(self.home, 0)
@@ -130,7 +130,7 @@ class ServiceHost(Host):
         self._lan.announce(address, self)
 
     def _announce(self, effect: AddressEffect, process: Process) -> None:
-        """Once more, unless something else is wanted since."""
+        """Repeat the announcement, unless a later effect on the address has superseded this one."""
         is_wanted = self._wanted.get(effect.address) is effect and effect.address in self.has
         if is_wanted and process.is_running:
             self._lan.announce(effect.address, self)
@@ -151,29 +151,29 @@ class ServiceHost(Host):
 
 
 class ServiceCluster(Cluster):
-    """See above."""
+    """A cluster of `ServiceHost`s that tracks where each node sends packets for each service address."""
 
     make_host = ServiceHost
     hosts: dict[str, ServiceHost]  # type: ignore[assignment]
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
         self._led_to: dict[tuple[str, IpAddress], ServiceHost] = {}
-        """By node and service address: where it sends."""
+        """By node and service address: the host that the node sends to."""
         self._kept: dict[IpAddress, int] = {}
-        """Until when nobody changes his mind about an address."""
+        """By service address: the time until which nodes ignore announcements."""
         self._served_by: dict[str, str] = {}
         """By client: the gateway that it answered last."""
         self._askers: dict[tuple[bytes, int, int], set[str]] = {}
-        """By IKE_SA, message ID and exchange: the gateways that asked a client something."""
+        """By IKE_SA, message ID and exchange: the gateways that sent such a request."""
         self._sent_ns: dict[tuple[str, str], int] = {}
-        """By client and gateway: when it last sent to a service address there."""
+        """By client and gateway: when the client last sent to a service address at that gateway."""
         self._answered: set[tuple[bytes, int, int]] = set()
         super().__init__(*arguments, **named)
 
-    # Where addresses are.
+    # The location of addresses.
 
     def announce(self, address: IpAddress, host: ServiceHost) -> None:
-        """A host says that it has an address, to all that hear it."""
+        """Point every node that the host reaches to this host for the address."""
         if self.clock.now_ns < self._kept.get(address, 0):
             return
         for name in (*self.clients, *self.hosts):
@@ -181,18 +181,18 @@ class ServiceCluster(Cluster):
                 self._led_to[name, address] = host
 
     def holders_of(self, address: IpAddress) -> list[str]:
-        """Hosts with power that have an address."""
+        """Return the running hosts that have the address."""
         return [host.name for host in self.hosts.values() if host.is_up and address in host.has]
 
     def address_holders(self) -> dict[str, list[str]]:
         return {str(host.home): self.holders_of(host.home) for host in self.hosts.values()}
 
     def keep_neighbours(self, name: str, duration_ns: int) -> None:
-        """Whatever is announced, what is sent to the address of a gateway goes on to where it goes now."""
+        """Keep sending a gateway's service address to the same hosts, ignoring announcements."""
         self._kept[self.hosts[name].home] = self.clock.now_ns + duration_ns
 
     def waver(self, name: str, interval_ns: int, duration_ns: int) -> None:
-        """What is sent to the address of a gateway goes to one host after the other."""
+        """Send packets for a gateway's service address to each running host in turn."""
         address, end_ns = self.hosts[name].home, self.clock.now_ns + duration_ns
         self._kept[address] = end_ns
 
@@ -206,14 +206,17 @@ class ServiceCluster(Cluster):
         change(0)
 
     def has_left_unnoticed(self, client: str, host: Host) -> bool:
-        """True if a client obeyed another gateway last, and the host could do nothing about it: that one is
-        out of its sight, or it has no record. Its IKE daemon may ask under a message ID that is used up.
-        Or its packets have changed over between another one's call and their answer."""
+        """Return whether the client has left the host in a way that the host could not know of.
+
+        The host's IKE daemon may then reuse a message ID through no fault of gossipsa. This is the case if
+        the client last confirmed another gateway, and the host has no record or cannot see that gateway. It
+        is also the case if the client's packets changed gateways between a redirect and its response.
+        """
         other = self.hosts[self._served_by[client]]
         if other is host:
             return self._has_just_turned(client, host)
         known = self.holders()[client].get(host.name)
-        # What it has of a client that it has just found with its IKE daemon is no record yet.
+        # A client that was just found in the IKE daemon has no complete record yet.
         has_record = known is not None and known.role == "owner" and bool(known.inbound_spis)
         if not has_record or host.process is None or other not in self.running():
             return True
@@ -221,7 +224,7 @@ class ServiceCluster(Cluster):
         return not any(member.name == other.name and member.state == "alive" for member in members)
 
     def _has_just_turned(self, client: str, host: Host) -> bool:
-        """True if its packets went to another holder of its address just now, which may have called it."""
+        """Return whether the client just sent to another holder, which may have redirected it."""
         return any(
             name == client and other != host.name and self.clock.now_ns - sent_ns <= _TURNING_NS
             for (name, other), sent_ns in self._sent_ns.items()
@@ -233,17 +236,17 @@ class ServiceCluster(Cluster):
             return known
         if self.clock.now_ns < self._kept.get(address, 0):
             return known
-        # Nobody answers there: the node asks, and whoever has the address says so.
+        # The known host is gone. The node queries again, and any host with the address answers.
         for host in self.hosts.values():
             if host.is_up and address in host.has and self.network.passes(node, host.name, Traffic.ESP):
                 self._led_to[node, address] = host
                 return host
         return known
 
-    # Cluster
+    # Overrides of `Cluster`.
 
     def address_of(self, gateway: Host) -> IpAddress:
-        # A new client does not know whose address it is; but whoever has none is reached at its own one.
+        # A client connects to any service address of the gateway, or else to its fixed address.
         return next(iter(self.hosts[gateway.name].has), gateway.ike_address)
 
     def address_settings(self, host: Host) -> AddressSettings:
@@ -267,11 +270,11 @@ class ServiceCluster(Cluster):
             return True
         is_kept = self.clock.now_ns < self._kept.get(address, 0)
         if is_kept and self._led_to.get((client.name, address)) is not host:
-            # Its packets go elsewhere, whatever is announced.
+            # The client's packets go elsewhere, whatever is announced.
             return False
-        # An IKE daemon may have it from before it obeyed another gateway: only a record lets it be called.
+        # The IKE daemon's session may be stale. Only a record lets the host redirect the client.
         is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
-        # Nobody else can step in while its kernel refuses.
+        # If the holder's kernel refuses requests, no other gateway can step in.
         return address in self.hosts[host.name].has and is_known and not any(host.refusals.values())
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
@@ -284,7 +287,7 @@ class ServiceCluster(Cluster):
     def hear_client(
         self, client: Client, host: Host, data: bytes, source: Endpoint, destination: Endpoint
     ) -> None:
-        """Whose call a client answers, at an address that is there, that gateway has it."""
+        """Deliver a client's message. A response moves the client to the gateway that sent the request."""
         before = self._served_by[client.name]
         is_heard = host.is_up and self.hosts[host.name].is_here(destination.address)
         is_asked = is_heard and self._is_first_answer(host, data)
@@ -299,14 +302,13 @@ class ServiceCluster(Cluster):
         super().send_from_client(client, data, to, is_ike=is_ike)
 
     def note_question(self, gateway: str, data: bytes) -> None:
-        """A gateway asks a client something, or answers it."""
+        """Record the sender of an IKE request. Responses and IKE_SA_INIT are ignored."""
         header = decode_header(data)
         if not header.is_response and header.exchange != ExchangeType.IKE_SA_INIT:
             self._askers.setdefault((header.spi_i, header.message_id, header.exchange), set()).add(gateway)
 
     def _is_first_answer(self, host: Host, data: bytes) -> bool:
-        """True for an answer that goes to whoever asked. Others that hear it do not have the client, nor has
-        one to which it is repeated."""
+        """Return whether this is the first response to a request, arriving at a gateway that sent it."""
         try:
             header = decode_header(data)
         except PeerError:
@@ -319,7 +321,7 @@ class ServiceCluster(Cluster):
         return True
 
     def client_moved(self, client: Client, source: IpAddress, destination: IpAddress) -> None:
-        """It was told where its gateway is, which may be where it was."""
+        """Note a confirmed address update, which may lead to the same gateway as before."""
         host = self.host_at(destination, client)
         if host.name != self._served_by[client.name]:
             self._came_to(client, host)

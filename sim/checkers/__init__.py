@@ -1,4 +1,8 @@
-"""What must never happen, and what must happen in time. Each checker watches one promise of the design."""
+"""Checkers for the safety and liveness properties of the design, one class for each property.
+
+Start at `checker`. docs/internals/simulator.md lists the properties. `servability` decides which clients can
+be served at all, so that the liveness checkers do not demand the impossible.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,7 @@ CHECKERS: tuple[type[Checker], ...] = (
 
 
 def watch(cluster: Cluster, patience: Patience) -> tuple[Checker, ...]:
-    """Sets all checkers on a cluster that has not started."""
+    """Attach all checkers to a cluster that has not started yet."""
     checkers = tuple(checker(cluster, patience) for checker in CHECKERS)
     cluster.watchers.extend(checkers)
     return checkers

@@ -1,4 +1,4 @@
-"""What all checkers have in common."""
+"""The base classes of the checkers."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from sim.virtual_clock import SECOND_NS
 
 
 class Violation(Exception):  # noqa: N818 - the word of the field
-    """A promise of the design was broken.
+    """A checked property does not hold.
 
     Attributes:
-        checker: name of the promise.
+        checker: the name of the checker that found it.
     """
 
     def __init__(self, checker: str, at_ns: int, text: str) -> None:
@@ -23,35 +23,36 @@ class Violation(Exception):  # noqa: N818 - the word of the field
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Patience:
-    """How long a scenario gives the mesh for what takes time, counted from the last fault."""
+    """A scenario's time limits for the liveness properties, counted from the last fault."""
 
     served_again_ns: int = 4 * SECOND_NS
-    """Until a client whose gateway died is served again, if anybody alive can."""
+    """Until a dead gateway's client is served again, if any running gateway can serve it."""
     settled_ns: int = 8 * SECOND_NS
-    """Until there is one owner, and no superfluous copy."""
+    """Until each client has one owner and no surplus copies."""
     may_lose_clients: bool = False
-    """True if owner and replicas may die faster than records are copied: nobody is left for a client then."""
+    """True if an owner and its replicas may all die before the record is copied again."""
 
 
 class Checker:
-    """A promise. Raises Violation as soon as it is seen broken."""
+    """Checks one property, and raises Violation as soon as it fails."""
 
     observes: tuple[type[Observation], ...] = ()
-    """Of what it is told."""
+    """The observation types that `observe` receives."""
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         self.cluster = cluster
         self.patience = patience
 
     def observe(self, observation: Observation) -> None:
-        """Something happened."""
+        """Check one observation."""
 
     def sample(self) -> None:
-        """A tenth of a second passed."""
+        """Check the cluster's state. Called every 100 ms."""
 
     def settle(self) -> None:
-        """All was healed, and more time passed than anything may take. Or somebody asks whether the mesh
-        is at rest, and a violation only says that it is not.
+        """Check the final state, after all faults are repaired and all time limits have passed.
+
+        The runner also calls this earlier, and then takes a Violation to mean "not settled yet".
         """
 
     @property
@@ -62,23 +63,23 @@ class Checker:
         return Violation(type(self).__name__, self.now_ns, text)
 
     def undisturbed_for(self, duration_ns: int) -> bool:
-        """True if nothing was broken or repaired for that long."""
+        """Return whether no fault was injected or repaired for that long."""
         return self.now_ns - self.cluster.disturbed_ns >= duration_ns
 
 
 class RestChecker(Checker):
-    """A promise about a mesh at rest, which a planned move may break for a moment at any time."""
+    """Checks a property of a settled mesh that a switchover may break briefly at any time."""
 
     moving_ns: int
-    """How long that moment is at most."""
+    """How long the property may be broken."""
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._kept_ns = cluster.clock.now_ns
-        """When it was last kept, or not asked for."""
+        """When the property last held, or was not required to."""
 
     def check(self) -> None:
-        """Raises Violation if it is broken now."""
+        """Raise Violation if the property does not hold now."""
         raise NotImplementedError
 
     def sample(self) -> None:

@@ -1,4 +1,4 @@
-"""Availability: whoever can be served, is."""
+"""Availability: every client that can be served is served."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from sim.virtual_clock import SECOND_NS
 
 
 class ClientsAreServed(Checker):
-    """A client that a living gateway can serve is served again in time, in both directions.
+    """A client that a running gateway can serve has traffic in both directions within the time limit.
 
-    Its own gateway can, if it is up and reaches the client. If it is dead, any running gateway can that holds
-    a record and reaches the client. A record that is older than the client's last rekey is of no use: that is
-    the price of a gateway that dies before it told its replicas, or before its answer reached the client.
+    Its own gateway can serve it if that is up and reaches it. If that gateway is dead, any running gateway
+    can that has a record and reaches the client. A record older than the client's last rekey does not count:
+    the owner died before it had updated its replicas, or before its response reached the client.
     """
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._servable_since_ns: dict[str, int] = {}
-        # The next packet shows it.
+        # An outage shows only when the next packet is due.
         self._silence_ns = max(SECOND_NS, 2 * cluster.settings.packet_interval_ns)
 
     def settle(self) -> None:

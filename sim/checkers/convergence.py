@@ -1,4 +1,4 @@
-"""In the end everybody agrees, and every client is as safe as before."""
+"""Convergence: in the end all gateways agree, and every client is protected again."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from sim.cluster import Cluster
 from sim.virtual_clock import SECOND_NS
 
 _RECENT_NS = 3 * SECOND_NS
-"""Records change all the time, so that the newest version is on its way at many a moment."""
+"""Records change constantly, so it is enough that all copies were current this recently."""
 _SAMPLES_APART_NS = SECOND_NS // 2
 
 
 class Convergence(Checker):
-    """After everything was healed: all gateways see each other, and every client has one owner, the gateway
-    that it talks to, and k acknowledged copies.
+    """After all repairs, all gateways see each other and every client has k acknowledged copies.
+
+    Each client's only owner is the gateway that it talks to.
     """
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
@@ -56,7 +57,7 @@ class Convergence(Checker):
 
     @staticmethod
     def _is_copied(owned: ClientStatus, holders: dict[str, ClientStatus], copies: int) -> bool:
-        """True for the owner's record, if so many replicas have it as it is."""
+        """Return whether this is an owner's record of which `copies` replicas have the current state."""
         if owned.role != "owner" or owned.acknowledged < copies:
             return False
         same = [

@@ -1,4 +1,4 @@
-"""Client and gateway hear each other's questions: who gets no answer gives the IKE_SA up in the end."""
+"""IKE requests are answered. A peer whose requests go unanswered eventually deletes the IKE_SA."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from sim.ike_session import IkeSession
 from sim.observations import ClientMoved, Observation
 
 _SENDINGS_MAX = 4
-"""In a network that is well, and with time for whoever has to bring the two in step."""
+"""Transmissions allowed on a healthy network. Leaves gossipsa time to synchronise message IDs."""
 
 
 class QuestionsAreAnswered(Checker):
-    """No IKE request goes unanswered between a client and the gateway that owns it, both of which are well.
+    """No IKE request goes unanswered between a healthy client and its healthy owner.
 
-    That takes minutes until it is felt: nobody can rekey meanwhile, and then the IKE_SA is given up.
+    Traffic would show the fault only minutes later: neither side can rekey, and then the IKE_SA is deleted.
     """
 
     observes = (ClientMoved,)
@@ -27,9 +27,9 @@ class QuestionsAreAnswered(Checker):
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._elsewhere_ns: dict[str, int] = {}
-        """By client, when its gateway's IKE daemon last had it at an address that it had left."""
+        """By client: when its gateway's IKE daemon last had an outdated address for it."""
         self._moved_ns: dict[str, int] = {}
-        """By client, when it came to its gateway: what it asked before went to another one."""
+        """By client: when it moved to its gateway. Earlier requests went to another gateway."""
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientMoved):
@@ -51,18 +51,18 @@ class QuestionsAreAnswered(Checker):
                     raise self.violated(f"{name} has no answer yet")
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
-        """True if a request was sent more often than that since the last fault, to where the other is."""
+        """Return whether a request went to the right place over `sendings` times since the last fault."""
         astray_ns = self._moved_ns if session is client.session else self._elsewhere_ns
         since_ns = max(self.cluster.answerable_since_ns(client), astray_ns.get(client.name, 0))
         return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
 
     def _known(self, client: Client) -> DaemonSession | None:
-        """What its gateway's IKE daemon has of a client."""
+        """Return the client's session in its gateway's IKE daemon."""
         daemon = self.cluster.gateway_of(client).ike_daemon
         return daemon.find_by_ike_sas(client.session.state) if daemon is not None else None
 
     def _asking(self, client: Client) -> Iterator[tuple[str, IkeSession]]:
-        """Both sides, if they have the same IKE_SA and hear each other."""
+        """Yield both sides' sessions, if they share the IKE_SA and can reach each other."""
         own, known = self.cluster.gateway_of(client), self._known(client)
         if (
             known is None

@@ -1,4 +1,4 @@
-"""Who holds key material: the owner and k replicas, and nobody for longer than it takes to tell them."""
+"""Only the owner and k replicas keep a client's keys."""
 
 from __future__ import annotations
 
@@ -8,21 +8,20 @@ from sim.cluster import Cluster
 from sim.virtual_clock import SECOND_NS
 
 _IN_TRANSIT_NS = 3 * SECOND_NS
-"""A replica that is replaced is told when its successor has acknowledged."""
+"""A replaced replica is told to drop its copy once its successor has acknowledged."""
 
 
 class KeyHoldersAreFew(Checker):
-    """When all is quiet, the owner of a client and the replicas that it names hold its record: k at most, and
-    the gateway to which it is to return, where clients return.
+    """In a settled mesh, only the owner, its k replicas and a failback target have a client's record.
 
-    Others may for a moment, until they are told. A record whose client nobody owns is kept while the client
-    is tried again, or until its gateway is back: for `hold_ns` at most.
+    Other gateways may keep it briefly, until they are told to drop it. A record without an owner may be kept
+    for up to `hold_ns`, while the takeover is retried or its gateway restarts.
     """
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._since_ns: dict[str, int] = {}
-        """Since the last disturbance."""
+        """By client: since when its record has had surplus holders. Reset by every fault."""
         self._disturbed_ns = 0
 
     def sample(self) -> None:
@@ -52,7 +51,7 @@ class KeyHoldersAreFew(Checker):
                 raise self.violated(f"{', '.join(held[client])} hold the record of {client[:8]}")
 
     def _allowed_ns(self, holders: dict[str, ClientStatus], running: set[str]) -> int | None:
-        """For how long a record may be where it is; None for as long as its client is there."""
+        """Return how long these gateways may keep the record; None for as long as the client exists."""
         settings = self.cluster.settings
         holders_max = settings.replication.replicas + 1 + bool(settings.takeover.return_after_ns)
         owners = [gateway for gateway, entry in holders.items() if entry.role == "owner"]

@@ -1,4 +1,4 @@
-"""After a takeover each key is replaced: until then whoever had it before could go on with it."""
+"""Keys are replaced after a takeover, because the former owner could still use them."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from sim.observations import ClientConnected, ClientMoved, Observation
 
 
 class KeysAreReplaced(Checker):
-    """In the end no client that was taken over sends and receives under a key that its former gateway had.
+    """In the end, no client that was taken over uses a key that its former gateway had.
 
-    A client that is back where it connected may keep its keys: nobody else may have used them.
+    A client that is back at its home gateway may keep its keys, since no other gateway may have used them.
     """
 
     observes = (ClientConnected, ClientMoved)
@@ -19,7 +19,7 @@ class KeysAreReplaced(Checker):
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._moved: dict[str, tuple[ClientMoved, int]] = {}
-        """By client, its last move, and under which CHILD_SA it came."""
+        """By client: its last move, and the outbound SPI of its newest CHILD_SA at that time."""
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientConnected):
@@ -38,7 +38,7 @@ class KeysAreReplaced(Checker):
                 children
                 and children[-1].outbound_spi == outbound_spi
                 and not client.is_dismissed
-                # Nothing is rekeyed before it repeats what it asked elsewhere: charon waits ever longer.
+                # No rekey is possible until the client retransmits, and charon backs off exponentially.
                 and not client.session.is_stuck
                 and own.name == move.destination != self.cluster.started_at[name]
                 and own in self.cluster.running()

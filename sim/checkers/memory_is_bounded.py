@@ -1,4 +1,4 @@
-"""Nothing grows without end: every container of the core, and every queue before it."""
+"""No container in the core, and no queue in front of it, grows without bound."""
 
 from __future__ import annotations
 
@@ -22,27 +22,27 @@ _SAMPLES_APART_NS = 5 * SECOND_NS
 _ITEMS_LOOKED_AT_MAX = 32
 _BOUNDS: Mapping[str, int] = MappingProxyType(
     {
-        # Lanes are kept so that no grant is accepted twice: `replication.lane_ledger` bounds them.
+        # Retired lanes are kept so that no grant is accepted twice. The ledger has its own limit.
         "LaneLedger._retired": 100_000,
-        # Of each replica, the shards that are yet to be compared.
+        # For each replica, the shards that are still to be compared.
         "Auditor._waiting": SHARD_COUNT,
-        # Shards, too.
+        # Also one entry for each shard.
         "Replicator._to_place": SHARD_COUNT,
-        # What operators may ask for, the oldest forgotten first.
+        # The event history for operators, which drops its oldest entries.
         "History._events": EVENTS_MAX,
     }
 )
-"""By class and attribute, what has a bound of its own."""
+"""Containers with a bound of their own, by class and attribute."""
 
 
 class _Kind:
-    """What there is to know of a type, found out once: this walk is the most frequent of all."""
+    """Cached facts about a type, because `sizes` inspects very many objects."""
 
     def __init__(self, kind: type) -> None:
         self.is_part = issubclass(kind, dict | list | set | deque) or (
             kind.__module__.startswith("gossipsa.") and not issubclass(kind, msgspec.Struct | bytes)
         )
-        """True for what is looked into, wherever it is found: no values."""
+        """True if `sizes` descends into objects of this type. It skips immutable values."""
         self.is_mapping = issubclass(kind, Mapping)
         self.is_container = self.is_mapping or issubclass(kind, Set | Sequence)
         self.slots = tuple(name for base in kind.__mro__ for name in getattr(base, "__slots__", ()))
@@ -59,9 +59,9 @@ _KINDS = _Kinds()
 
 
 def sizes(root: object) -> Iterator[tuple[str, int]]:
-    """Class and attribute of every container that belongs to an object or to its parts, and its length.
+    """Yield `Class.attribute` and the length of every container that is reachable from `root`.
 
-    Of a container's items only some are looked at, and values (msgspec structs) are no parts.
+    Only the first items of each container are visited, and values (msgspec structs) are skipped.
     """
     waiting: deque[tuple[str, Any]] = deque([("", root)])
     seen = {id(root)}
@@ -89,7 +89,7 @@ def _attributes(part: object, kind: _Kind) -> Iterable[tuple[str, object]]:
 
 
 class MemoryIsBounded(Checker):
-    """No container of a gateway's core is longer than clients and gateways explain; no queue overflows."""
+    """No container in a core is larger than the clients and gateways justify, and no queue overflows."""
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
@@ -103,7 +103,7 @@ class MemoryIsBounded(Checker):
             self._check()
 
     def settle(self) -> None:
-        # The mesh is asked each second whether it is at rest.
+        # `settle` is called every second, which is too often for a full walk.
         self.sample()
 
     def _check(self) -> None:

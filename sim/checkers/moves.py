@@ -1,4 +1,4 @@
-"""Who may be moved: only clients of a gateway that is dead, or that looks so from every side that matters."""
+"""Clients are moved only from a gateway that is dead, or that looks dead to the standbys."""
 
 from __future__ import annotations
 
@@ -12,25 +12,23 @@ from sim.observations import ClientConnected, ClientDismissed, ClientMoved, Faul
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 _AFTERMATH_NS = 20 * SECOND_NS
-"""A takeover that was begun for good reason may end this long after the reason went."""
+"""A justified takeover may finish this long after its cause has gone."""
 _ALL_STARTED_NS = 3 * SECOND_NS
-"""A gateway that is not up before has not failed."""
+"""A gateway that is down before this time is still booting, and has not failed."""
 _ANSWER_NS = 100 * MILLISECOND_NS
 _QUESTIONS_NS = SECOND_NS
-"""The questions to an IKE daemon are asked within this time before its clients are moved."""
+"""Liveness probes are sent within this time before a gateway's clients are moved."""
 _LOSS_TOLERATED = 0.1
-"""With more, all questions to a living IKE daemon may get lost within the time that a takeover may take."""
+"""With more loss, every liveness probe to a running IKE daemon may be lost during one takeover."""
 
 
 def _aftermath_ns(cluster: Cluster) -> int:
-    """Whoever did not answer at first is tried again."""
+    """Return `_AFTERMATH_NS` plus one retry, for a client that did not answer at first."""
     return _AFTERMATH_NS + cluster.settings.takeover.hold_retry_ns
 
 
 class _PlannedMoves:
-    """Moves that the operator asked for: away from a gateway that is being emptied, back to it since that
-    failed, and home where clients return.
-    """
+    """Recognises planned moves: drains, moves back after a failed drain, and failback."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -50,11 +48,12 @@ class _PlannedMoves:
 
 
 class BystandersStay(Checker):
-    """A client leaves only a gateway whose IKE daemon could not answer another gateway shortly before, or
-    ignores the client, or whose kernel has nothing left of the client, or that was to be emptied.
+    """A client is moved only for a reason.
 
-    So nobody moves when gossipsa alone dies or stalls, nor when only the mesh's port is filtered, nor twice
-    after one death; but two that take over after one death, and do not hear each other, may both be answered.
+    The reasons are that its gateway's IKE daemon was recently unreachable or ignores the client, that the
+    kernel has lost the client's SAs, or a planned move. So no client moves when gossipsa alone dies or
+    stalls, when only the mesh port is filtered, or twice after one failure. The exception is two standbys
+    that cannot reach each other: the client may confirm both.
     """
 
     observes = (ClientConnected, ClientMoved, FaultInjected)
@@ -65,7 +64,7 @@ class BystandersStay(Checker):
         self._apart_ns: dict[tuple[str, str], int] = {}
         """When two gateways last could not talk to each other over the mesh."""
         self._came_ns: dict[str, int] = {}
-        """By client that was moved: when it came to the gateway that it has."""
+        """By moved client: when it moved to its current gateway."""
         self._planned = _PlannedMoves(cluster)
         self._lossy_ns = -_QUESTIONS_NS
 
@@ -104,7 +103,7 @@ class BystandersStay(Checker):
             )
 
     def _is_taken_twice(self, move: ClientMoved, came_ns: int | None) -> bool:
-        """True for the second of two takers that did not hear each other, soon after the first."""
+        """Return whether this move soon follows one to a standby that the new owner could not reach."""
         apart_ns = self._apart_ns.get((move.source, move.destination))
         return (
             came_ns is not None
@@ -124,13 +123,14 @@ class BystandersStay(Checker):
 
 
 class MovedOncePerFailure(Checker):
-    """A client that was moved is not moved on, unless something happened to its new gateway as well, or that
-    could not hear it: a taker that gets no answer leaves the client to the next one. One whose new gateway
-    went down, and came back without it, may be moved on however late: it is found by what it says there, and
-    when it speaks is up to the client.
+    """A client that was moved is not moved again without a new reason.
 
-    Two takers of one dead gateway are what this is about: the client would obey both. They cannot help it if
-    the network holds back what they say to each other for longer than a claim is given.
+    The reasons are a fault at its new gateway, or that this gateway could not reach the client and left it to
+    the next standby. If the new gateway restarted without the client, the next move may come at any time,
+    because the client is found only when it sends.
+
+    This catches two standbys that both take over one client, which would confirm both. They are excused if
+    the network delays their messages for longer than a claim waits.
     """
 
     observes = (ClientConnected, ClientMoved, FaultInjected)
@@ -138,15 +138,15 @@ class MovedOncePerFailure(Checker):
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._impaired_ns: dict[str, int] = {}
-        """By gateway."""
+        """By gateway: when it was last affected by a fault."""
         self._unheard_ns: dict[str, int] = {}
-        """By client: when its gateway last did not hear it, or the other way round."""
+        """By client: when it and its gateway last could not reach each other."""
         self._lost: set[str] = set()
-        """Clients whose gateway went down since they came to it, and has not served them again."""
+        """Clients whose current gateway went down and has not served them since."""
         self._planned = _PlannedMoves(cluster)
         self._moved_to: dict[str, str] = {}
         self._moved_ns: dict[str, int] = {}
-        """By client."""
+        """By client: when it last moved."""
 
     def sample(self) -> None:
         if self.now_ns < _ALL_STARTED_NS:
@@ -204,7 +204,7 @@ class MovedOncePerFailure(Checker):
                 )
 
     def _is_held_back_since(self, moved_ns: int) -> bool:
-        """True if word of a move may still be on its way to another taker, whose claim was not answered."""
+        """Return whether the network may still be delaying the notification of a move to other standbys."""
         weather = self.cluster.network.weather
         waits_ns = self.cluster.settings.takeover.claim_wait_ns
         return (
@@ -213,13 +213,13 @@ class MovedOncePerFailure(Checker):
 
 
 class NoDismissal(Checker):
-    """No gateway ends the IKE_SA of a living client: a former owner least of all (rule R5)."""
+    """No gateway deletes the IKE_SA of a live client, in particular no former owner (rule R5)."""
 
     observes = (ClientDismissed,)
 
     def observe(self, observation: Observation) -> None:
         if not isinstance(observation, ClientDismissed):
             return
-        # What the IKE daemon of a former gateway gives up ends there, without a word to the client.
+        # A former gateway's IKE daemon deletes only its own state, without notifying the client.
         if self.cluster.gateway_of(self.cluster.clients[observation.client]).name == observation.gateway:
             raise self.violated(f"{observation.gateway} deleted the IKE_SA of {observation.client}")

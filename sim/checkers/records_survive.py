@@ -1,4 +1,4 @@
-"""Durability: what k replicas acknowledged is lost only if owner and replicas all die."""
+"""Durability: a record that k replicas acknowledged is lost only if they and the owner all die."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from sim.observations import (
 from sim.virtual_clock import SECOND_NS
 
 _LEAVING_NS = SECOND_NS
-"""Between a gateway's goodbye and the end of its process."""
+"""From a gateway's leave message to the end of its process."""
 _Version = tuple[int, str, int]
 """Epoch and sequence number of a record: the higher one is newer."""
 
@@ -30,26 +30,27 @@ def _version(entry: ClientStatus) -> _Version:
 
 @dataclass(slots=True)
 class _Safe:
-    """What is promised of one client."""
+    """The version of a client's record that must survive, and the instances that have it."""
 
     client: str
-    """Its id: one that was found anew, and whose record came late, has had two."""
+    """The client ID. A client that was rediscovered before its record arrived has had two."""
     version: _Version
     holders: dict[str, BootId]
     owned_ns: int
-    """When somebody last owned it."""
+    """When the client last had an owner."""
 
 
 class RecordsSurvive(Checker):
-    """A record that its owner and k replicas held together is still somewhere, as long as one of them lives,
-    and none of them has an older version than it acknowledged.
+    """A fully replicated record survives while one of its holders lives, and is never rolled back.
 
-    Dead is a process that ended; one that is paused, or that nobody reaches, lives. One that is being
-    emptied has passed its copies on: to others, of whom there may be fewer than k. What former owners and
-    their replicas had counts no more when the client has moved to an owner with a higher epoch: that one has
-    it, and its replicas when they are k again. Nor does it count while the IKE daemon of another gateway
-    believes that it serves the client, from a connection that the client gave up: which of two connections is
-    the newer one nobody can tell but the client. And it ends `hold_ns` after its owner said goodbye.
+    A gateway lives until its process ends, even if it is paused or unreachable. The exceptions are:
+
+    - A drained gateway has passed its copies on, possibly to fewer than k gateways.
+    - After the client moves to an owner with a higher epoch, only that owner counts, and its replicas once
+      there are k again.
+    - Nothing is required while another gateway's IKE daemon has a connection that the client abandoned,
+      because only the client knows which connection is newer.
+    - The guarantee ends `hold_ns` after the owner has left the mesh.
     """
 
     observes = (ClientConnected, ClientForgotten, FaultInjected, GatewayEmptied)
@@ -94,7 +95,7 @@ class RecordsSurvive(Checker):
                     # record into a ticket's, which starts a new sequence.
                     is_kept = holders[name].role == "owner"
                 kept = _version(holders[name]) if is_kept else safe.version
-                # A gateway that began anew may have found the client under a lower epoch.
+                # A restarted gateway may have rediscovered the client under a lower epoch.
                 if kept[:2] == safe.version[:2] and kept < safe.version:
                     raise self.violated(f"{name} has an older record of {client} than it acknowledged")
             held_ns = self.cluster.settings.takeover.hold_ns - _LEAVING_NS
@@ -103,7 +104,7 @@ class RecordsSurvive(Checker):
             if (
                 running.issuperset(living)
                 and not self._has_stale_session(client)
-                # Whoever could not serve the client left it to that one.
+                # A gateway that could not serve the client may have left it to the stalled one.
                 and not self.cluster.stands_still_with(client)
             ):
                 raise self.violated(
@@ -113,7 +114,7 @@ class RecordsSurvive(Checker):
     def _note(
         self, client: str, owner: str, holders: dict[str, ClientStatus], boots: dict[str, BootId]
     ) -> None:
-        """Somebody owns the client."""
+        """Update what must survive from the owner's current record."""
         entry = holders[owner]
         version = _version(entry)
         known = self._safe.get(client)
@@ -129,7 +130,7 @@ class RecordsSurvive(Checker):
         if is_copied or is_new_owner:
             names = [owner]
             if is_copied:
-                # If more are to have a copy than have one, those count that were seen with it.
+                # If some replicas have not acknowledged, count those that were seen with this version.
                 names += [
                     name
                     for name in entry.replicas
@@ -137,12 +138,12 @@ class RecordsSurvive(Checker):
                     or name in before
                     or (name in holders and _version(holders[name]) == version)
                 ]
-            # One that began anew has nothing yet, though its owner has not heard of that.
+            # A restarted replica has no copy yet, even if the owner does not know that.
             found = boots | {name: boot for name, boot in before.items() if name not in holders}
             kept = {name: found[name] for name in names if name in found and name not in self._emptied}
             self._safe[client] = _Safe(entry.client, version, kept, self.now_ns)
         elif known is not None and owner in known.holders:
-            # Others have it now, and copies beyond k are given up.
+            # The record has other replicas now, and copies beyond k are dropped.
             present = [name for name in entry.replicas if name in holders and name not in self._emptied]
             kept = {name: boots[name] for name in present if _version(holders[name]) >= known.version}
             if len(kept) >= self.cluster.settings.replication.replicas:

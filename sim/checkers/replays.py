@@ -1,4 +1,4 @@
-"""What arrives at a gateway: no packet twice beyond the stated bound, and nothing that was changed."""
+"""Inbound ESP: gateways accept no modified packet, and no replay beyond the documented bound."""
 
 from __future__ import annotations
 
@@ -13,26 +13,26 @@ from sim.observations import ClientMoved, EspAccepted, FaultInjected, Observatio
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 _COUNTED_NS = COUNTER_INTERVAL_NS + 200 * MILLISECOND_NS
-"""Numbers are read once in the interval, and then travel."""
+"""Sequence numbers are read once per interval, and then travel to the replicas."""
 _HEARD_NS = 3 * SECOND_NS
-"""A gateway that was cut off hears within that time who has its client."""
+"""A gateway that was cut off learns within this time which gateway has its client."""
 _LATE_NS = 1_500 * MILLISECOND_NS
-"""On a lossy path both are sent several times."""
+"""Added to both limits above on a lossy path, for retransmissions."""
 _ADOPTION_NS = 5 * SECOND_NS
-"""A gossipsa that was started again finds its clients within that time, and reads their numbers then."""
+"""A restarted gossipsa adopts its clients and reads their sequence numbers within this time."""
 _LOSS_TOLERATED = 0.1
 _PACKETS_MAX = 20_000
 _UNINTERRUPTED_NS = 3 * SAMPLE_INTERVAL_NS // 2
 
 
 class Links:
-    """When two gateways, both running, could talk to each other: stretches of time, by pair."""
+    """For each pair of running gateways, the periods in which they could communicate."""
 
     def __init__(self) -> None:
         self._stretches: dict[tuple[str, str], list[tuple[int, int]]] = {}
 
     def stand(self, one: str, other: str, now_ns: int) -> None:
-        """They can talk now."""
+        """Record that the two gateways can communicate now."""
         stretches = self._stretches.setdefault((one, other), [])
         if stretches and now_ns - stretches[-1][1] <= _UNINTERRUPTED_NS:
             stretches[-1] = (stretches[-1][0], now_ns)
@@ -40,13 +40,13 @@ class Links:
             stretches.append((now_ns, now_ns))
 
     def told(self, one: str, other: str, *, at_ns: int, until_ns: int | None, late_ns: int = 0) -> bool:
-        """True if `other` must have heard what `one` did at that time: they could talk for long enough.
+        """Return whether the link was up long enough for `other` to learn what `one` did at `at_ns`.
 
         Args:
-            until_ns: what was told later counts no more, unless they could talk all the time since `at_ns`:
-                whoever gives a client away then tells the last numbers. None for a former owner, who is
-                told who has the client.
-            late_ns: how much longer than in good weather that takes.
+            until_ns: when the client moved to `other`. Later time counts only if the link was up ever since
+                `at_ns`, because an owner then sends its final numbers with the handover. None if `other` is
+                a former owner, which only has to learn of the new one.
+            late_ns: extra time for a lossy network.
         """
         bound_ns = late_ns + (_HEARD_NS if until_ns is None else _COUNTED_NS)
         for first_ns, end_ns in self._stretches.get((one, other), ()):
@@ -58,10 +58,11 @@ class Links:
 
 
 class NoReplayBeyondBound(Checker):
-    """No ESP packet is accepted twice by a gateway, nor by two, but for what README states: one that arrived
-    so shortly before its gateway died, or was cut off, that the next one could not hear of it; and one that
-    arrived at the next one, by the former one, as long as that has not heard who has the client. Each of them
-    accepts it once.
+    """No ESP packet is accepted twice, by one gateway or by two, except in the documented cases.
+
+    A new owner may accept a packet that the former owner received too shortly before its failure to replicate
+    that. A former owner may accept a packet that the new owner received, until it learns of the move. Each
+    gateway accepts the packet only once.
     """
 
     observes = (ClientMoved, EspAccepted, FaultInjected)
@@ -73,9 +74,9 @@ class NoReplayBeyondBound(Checker):
         self._moves: dict[str, list[tuple[int, str]]] = {}
         self._links = Links()
         self._lossy_ns = 0
-        """When the weather was last bad."""
+        """When the network last lost or delayed packets."""
         self._ready_ns: dict[str, int] = {}
-        """By gateway: when it has found its clients."""
+        """By gateway: the time by which it has adopted its clients after a restart."""
 
     def sample(self) -> None:
         network = self.cluster.network
@@ -122,7 +123,7 @@ class NoReplayBeyondBound(Checker):
         accepted[observation.gateway] = self.now_ns
 
     def _is_excused(self, observation: EspAccepted, gateway: str, at_ns: int) -> bool:
-        """True if somebody who had the client since `gateway` accepted the packet could not know of it."""
+        """Return whether a later owner could not know that `gateway` had accepted the packet."""
         takers: dict[str, int | None] = {observation.gateway: None}
         for moved_ns, destination in self._moves.get(observation.client, []):
             if moved_ns >= at_ns:
@@ -136,7 +137,7 @@ class NoReplayBeyondBound(Checker):
 
 
 class CorruptionIsRefused(Checker):
-    """No gateway accepts an ESP packet that is not as it was sent."""
+    """No gateway accepts an ESP packet that was modified in transit."""
 
     observes = (EspAccepted,)
 

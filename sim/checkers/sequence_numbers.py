@@ -1,4 +1,4 @@
-"""Sequence numbers and IVs: nothing is ever sent twice under one key, and nothing before its time."""
+"""No sequence number or IV is used twice under one key, and no ESP is sent too early."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class _NumbersUsed:
         self._ranges: list[tuple[int, int, str]] = []
 
     def add(self, first: int, last: int, gateway: str) -> tuple[int, str] | None:
-        """Returns a number that was used before, and by whom; None if there is none."""
+        """Add a range. If it overlaps, return a reused number and the gateway that used it first."""
         index = bisect_right(self._firsts, first)
         if index > 0 and self._ranges[index - 1][1] >= first:
             return first, self._ranges[index - 1][2]
@@ -32,7 +32,7 @@ class _NumbersUsed:
 
 
 class NumbersAreUsedOnce(Checker):
-    """No (key, sequence number) is sent twice, by whomever."""
+    """No sequence number is sent twice under one key, by any gateway."""
 
     observes = (EspSent,)
 

@@ -1,4 +1,4 @@
-"""Who could serve a client. What no gateway can mend is no broken promise."""
+"""Decides which gateways could serve a client. An outage that none could fix is no violation."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from sim.host import Host
 
 
 def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientStatus]) -> list[str]:
-    """Gateways that could serve the client: its own alone, if that has its SAs.
+    """Return the gateways that could serve the client. If its own has the SAs, no other counts.
 
     Args:
-        holders: what running gateways hold of the client.
+        holders: the client's record at each running gateway.
     """
     own = cluster.gateway_of(client)
     if cluster.serves(own, client) and not own.is_paused:
@@ -24,14 +24,14 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
             [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
         )
     if own.name in holders and holders[own.name].role == "owner" and client.session.is_stuck:
-        # A gateway without numbers for it needs a rekey, which the client puts off until its own request,
-        # that the dead gateway did not answer, comes again: charon waits ever longer.
+        # An owner without sequence numbers needs a rekey. The client refuses that until it has retransmitted
+        # its own unanswered request, and charon backs off exponentially.
         return []
     return [
         name
         for name, record in holders.items()
         if _is_in_step(client, record)
-        # It roamed, and its gateway died before it told the replicas: only whom it asks something finds it.
+        # If it roamed and the replicas were not told, only a gateway that it sends a request to finds it.
         and (record.remote == str(client.endpoint) or (name == own.name and _will_ask(client)))
         and cluster.can_be_at(client, cluster.hosts[name])
         and (record.role == "owner" or not _has_stale_session(cluster.hosts[name], client))
@@ -40,22 +40,22 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
 
 
 def is_owned(cluster: Cluster, client: Client) -> bool:
-    """True if gossipsa at the client's gateway owns it, and can do something about it.
+    """Return whether gossipsa at the client's gateway owns the client.
 
-    One that began anew when no copy was left learns of the client by a rekey: see `can_be_owned`.
+    A gossipsa that restarted when no copy was left needs a rekey first: see `can_be_owned`.
     """
     known = cluster.holders()[client.name].get(cluster.gateway_of(client).name)
     return known is not None and known.role == "owner"
 
 
 def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStatus]) -> bool:
-    """True if there is a record of the client left, or its gateway's IKE daemon has its IKE_SA.
+    """Return whether a record of the client is left, or its gateway's IKE daemon has its IKE_SA.
 
-    If its gateway's IKE daemon and gossipsa died, and all replicas, the kernel carries its traffic for a
-    while yet; but only the client can begin anew. A former gateway's IKE daemon may believe that it still has
-    the client, which does not listen to it. RecordsSurvive checks that none was lost without need.
+    If the IKE daemon, gossipsa and all replicas died, the kernel forwards for a while, but the client has to
+    reconnect. A stale session at a former gateway does not help, because the client ignores that gateway.
+    RecordsSurvive checks that no record was lost needlessly.
 
-    A client is made known again by a rekey, which it refuses while it waits for an answer itself.
+    Rebuilding a record takes a rekey, which the client refuses while a request of its own is unanswered.
     """
     ike_daemon = cluster.gateway_of(client).ike_daemon
     return bool(holders) or (
@@ -66,11 +66,10 @@ def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStat
 
 
 def is_ignored(own: Host, client: Client) -> bool:
-    """True if a gateway's IKE daemon waits for a request that a former gateway has answered, late;
-    perhaps the rekey of the IKE_SA.
+    """Return whether the IKE daemon still expects a request that a former gateway answered late.
 
-    gossipsa tells it what to expect. One that began anew, and was returned no record of the client, cannot:
-    the client gives the gateway up in the end, and is better off elsewhere.
+    That request may have been a rekey of the IKE_SA. gossipsa normally corrects the expected message ID, but
+    cannot if it restarted and recovered no record. The client then times out, so moving it is better.
     """
     state = client.session.state
     known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
@@ -78,13 +77,12 @@ def is_ignored(own: Host, client: Client) -> bool:
         return False
     if known.state.ike_sa.spis != state.ike_sa.spis:
         return has_another_ike_sa(own, client)
-    # Its last request may be on its way.
+    # The client's last request may be in flight.
     return known.state.ike_sa.message_id_responder < state.ike_sa.message_id_initiator - 1
 
 
 def has_another_ike_sa(own: Host, client: Client) -> bool:
-    """True if a client has one that its gateway never had: another one, which stood still, has answered a
-    rekey late."""
+    """Return whether the client has an IKE_SA unknown here, from a rekey that a stalled gateway answered."""
     state = client.session.state
     known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
     return known is not None and not known.session.knows(state.ike_sa.spis)
@@ -103,9 +101,9 @@ def _share_sas(own: Host, client: Client) -> bool:
 
 
 def _is_heard(own: Host, client: Client) -> bool:
-    """True if the client does not take what the gateway sends next for replays.
+    """Return whether the client would accept the gateway's next packet.
 
-    It does if it was at another taker before, that has higher numbers, until the next rekey.
+    Until the next rekey, it drops the packets as replays if another gateway has used higher numbers.
     """
     downwards = own.kernel.outbound_sas(client.endpoint.address)[-1]
     inbound = next(sa for sa in client.kernel.sas() if sa.id == downwards.id)
@@ -113,8 +111,10 @@ def _is_heard(own: Host, client: Client) -> bool:
 
 
 def _share_ike_sa(own: Host, client: Client) -> bool:
-    """False if a former gateway that stood still has answered a rekey of the IKE_SA late, or if the gateway's
-    IKE daemon died: a new CHILD_SA cannot be made."""
+    """Return whether both sides have the same IKE_SA, which a CHILD_SA rekey needs.
+
+    They do not if the IKE daemon died, or if a stalled former gateway answered an IKE_SA rekey late.
+    """
     state = client.session.state
     known = own.ike_daemon.find_by_ike_sas(state) if own.ike_daemon is not None else None
     return known is not None and known.state.ike_sa.spis == state.ike_sa.spis
@@ -137,10 +137,10 @@ def _is_in_step(client: Client, record: ClientStatus) -> bool:
 
 
 def _has_stale_session(host: Host, client: Client) -> bool:
-    """True if the gateway's IKE daemon is down, or still believes that it serves the client.
+    """Return whether the gateway's IKE daemon is down, or has a stale active session of the client.
 
-    That happens to a gateway whose gossipsa was restarted before it could hear that the client moved; its IKE
-    daemon finds out by itself, later.
+    A session is stale if gossipsa restarted before it learned that the client had moved. The IKE daemon
+    notices that by itself, later.
     """
     return host.ike_daemon is None or any(
         known.name == client.name and not known.session.is_passive for known in host.ike_daemon

@@ -1,4 +1,4 @@
-"""A client that is served stays so: what is done for old records of it, or other connections, is not felt."""
+"""A served client stays served: cleaning up its old records or other connections does not disturb it."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ _OUTAGE_MAX_NS = 3 * SECOND_NS
 
 
 class OutagesAreShort(Checker):
-    """Once the network is well, and a client was served again, it lacks packets for at most 3 s.
+    """Once a client is served on a healthy network, it has no outage longer than 3 s.
 
-    Until it is served again after the last fault, that is the business of ClientsAreServed.
+    ClientsAreServed covers the time from the last fault until the client is first served again.
     """
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._servable_since_ns: dict[str, int] = {}
         """Clients that were served since the last fault, and are not now."""
-        # The next packet shows it.
+        # An outage shows only when the next packet is due.
         self._silence_ns = max(SECOND_NS, 2 * cluster.settings.packet_interval_ns)
 
     def sample(self) -> None:
@@ -53,7 +53,7 @@ class OutagesAreShort(Checker):
 
 
 class NothingLeavesUnsealed(Checker):
-    """No packet for a client leaves a gateway whose IKE daemon has the client as it came: unencrypted."""
+    """A gateway whose IKE daemon has a client never sends that client's traffic unencrypted."""
 
     observes = (SentUnsealed,)
 

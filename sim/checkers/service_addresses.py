@@ -1,4 +1,4 @@
-"""One service address, one gateway."""
+"""Each service address has one holder."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from sim.virtual_clock import SECOND_NS
 
 
 class AddressesAreHeldOnce(RestChecker):
-    """When all is quiet, each service address is at one gateway."""
+    """In a settled mesh, exactly one gateway has each service address."""
 
     moving_ns = 3 * SECOND_NS
-    """One that is moved by plan, or goes home, is nowhere for a moment."""
+    """During a switchover or failback, no gateway has the address for a moment."""
 
     def check(self) -> None:
         for address, holders in self.cluster.address_holders().items():

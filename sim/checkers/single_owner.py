@@ -1,4 +1,4 @@
-"""One client, one gateway."""
+"""Each client has one owner."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from sim.virtual_clock import MILLISECOND_NS
 
 
 class SingleOwner(RestChecker):
-    """When all is quiet, only the gateway that the client talks to owns it, can send to it, and routes it."""
+    """In a settled mesh, only the gateway that a client talks to owns it, can send to it and routes it."""
 
     moving_ns = 500 * MILLISECOND_NS
-    """A client that is moved by plan has two owners for a moment."""
+    """During a switchover, a client has two owners for a moment."""
 
     def settle(self) -> None:
         self.check()
@@ -25,7 +25,7 @@ class SingleOwner(RestChecker):
                 if host is not own
                 and host.is_up
                 and client.behind in host.kernel.routes()
-                # Where the client was connected before, the IKE daemon finds out by itself.
+                # An IKE daemon with an earlier connection of the client cleans up by itself.
                 and all(known.name != client.name for known in host.ike_daemon or ())
             ]
             if self.cluster.serves(own, client) and routing:
@@ -48,10 +48,10 @@ class SingleOwner(RestChecker):
                 raise self.violated(f"{' and '.join(serving)} can send to {client.name}")
 
     def _can_send(self, host: Host, client: Client, holders: dict[str, ClientStatus]) -> bool:
-        """True if a gateway has an SA that the client can read, and that is of a CHILD_SA in use.
+        """Return whether the gateway has the outbound SA of a CHILD_SA that the client still uses.
 
-        One that was made while gossipsa was dead, and that the IKE daemon took with it when it died, is in no
-        record: nothing is sent under it, and it ends with its lifetime.
+        An SA in no record does not count. It was negotiated while gossipsa was down, by an IKE daemon that
+        then died. Nothing is sent under it, and it expires with its lifetime.
         """
         spis = {sa.id.spi for sa in host.kernel.outbound_sas(client.endpoint.address)}
         readable = {sa.id.spi for sa in client.kernel.sas()}

@@ -1,1 +1,1 @@
-"""Clients behind NATs."""
+"""Clients behind NAT, with or without the client agent's pinholes. See `masquerade`."""

@@ -1,7 +1,7 @@
-"""A cluster whose clients are each behind a NAT of the strictest kind.
+"""A cluster in which every client is behind a symmetric NAT.
 
-It gives a client another address towards every gateway, lets in only what answers, and forgets a way on which
-nothing went out for a while. With `has_helpers`, `gossipsa client` runs beside each client.
+The NAT maps a client to a different address for each gateway, admits only replies, and drops a mapping after
+30 s without outbound traffic. With `has_helpers`, each client runs the client agent.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ _LOOK_INTERVAL_NS = SECOND_NS // 2
 
 
 class MasqueradedCluster(Cluster):
-    """See above."""
+    """A cluster that passes all client traffic through NAT mappings."""
 
     def __init__(self, settings: ClusterSettings, *, seed: int, has_helpers: bool) -> None:
         super().__init__(settings, seed=seed)
         self._has_helpers = has_helpers
         self._seen_at: dict[tuple[str, str], Endpoint] = {}
-        """By client and gateway."""
+        """By client and gateway: the client's public endpoint."""
         self._ways: dict[tuple[str, str], int] = {}
-        """Until when a way is remembered."""
+        """By client and gateway: when the NAT mapping expires."""
         self._keepers: dict[str, PinholeKeeper] = {}
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
@@ -77,7 +77,7 @@ class MasqueradedCluster(Cluster):
         super().send_to_client_or_gateway(host, destination, data, source=source, is_ike=is_ike)
 
     def lie(self, name: str) -> None:
-        """Somebody who saw the client's IKE packets knocks in its name, at all gateways."""
+        """Send all gateways a forged pinhole keepalive, as an attacker who knows the client's SPIs could."""
         knock = _connection(self.clients[name]).knock
         for host in self.hosts.values():
             host.receive_ike(encode_knock(knock), LIAR, Endpoint(host.ike_address, IKE_PORT))

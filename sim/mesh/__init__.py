@@ -1,4 +1,5 @@
-"""Membership alone, simulated: up to a thousand members over many sites on one virtual clock.
+"""Simulates membership alone, with up to 1,000 members at many sites.
 
-The members are the very `Swim` that the daemon runs, and what they say is encoded and decoded as it travels.
+Each member is the daemon's real `Swim`, and its packets are encoded and decoded. Start at `network`. The
+experiments are `detection`, `idle`, `healing` and `starvation`.
 """

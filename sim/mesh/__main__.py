@@ -1,4 +1,4 @@
-"""`python -m sim.mesh EXPERIMENT`: what membership achieves and costs, as the mesh grows to 1,000 members."""
+"""`python -m sim.mesh EXPERIMENT`: measure the speed and cost of membership, with up to 1,000 members."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Real Ed25519 identities for simulated members, signed by one authority.
 
-Signing and verifying are functions, and a simulated mesh asks for the same result in every member: results
-are remembered for all of them, so that large meshes stay fast.
+All members verify the same signatures, so the results are cached to keep large meshes fast.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ def _is_signed(public: bytes, statement: bytes, signature: bytes) -> bool:
 
 @lru_cache(maxsize=_RESULTS_MAX)
 def member_key(name: GatewayName, generation: int = 0) -> SigningKey:
-    """The key that a member of this name has; each generation another one."""
+    """Derive a member's key from its name and a generation number."""
     digest = _sign(_AUTHORITY, f"key {generation} {name}".encode())
     return SigningKey(digest[:_KEY_BYTES])
 
@@ -47,7 +46,7 @@ def issue(name: GatewayName, key: SigningKey, *, genuine: bool = True) -> bytes:
 
 
 class MemberCredentials:
-    """Answers `gossipsa.core.swim.credentials.Credentials`."""
+    """Implements `gossipsa.core.swim.credentials.Credentials`."""
 
     def __init__(self, name: GatewayName) -> None:
         self._key = member_key(name)
@@ -55,7 +54,7 @@ class MemberCredentials:
         self.identity = issue(name, self._key)
         self.revoked: set[GatewayName] = set()
         self.verified = 0
-        """Signatures looked at."""
+        """The number of signatures checked."""
 
     def sign(self, statement: bytes) -> bytes:
         return _sign(self._key, statement)

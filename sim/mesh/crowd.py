@@ -1,4 +1,4 @@
-"""Members that share a few processors: each packet and each timer takes its time, and the others wait."""
+"""Members that compete for a few processors. Each packet and timer takes CPU time."""
 
 from __future__ import annotations
 
@@ -13,19 +13,22 @@ from gossipsa.identifiers import GatewayName
 from sim.mesh.network import Host, Network
 
 SLICE_NS = 3 * MILLISECOND_NS
-"""How long a member runs before it is another one's turn."""
+"""A member's scheduling time slice."""
 
 
 @dataclass(slots=True)
 class _Work:
-    """What one member has to do."""
+    """The pending work of one member."""
 
     packets: list[tuple[int, Callable[[], None]]] = field(default_factory=list)
     timers: deque[Callable[[], None]] = field(default_factory=deque)
     is_queued: bool = False
 
     def next(self, now_ns: int) -> Callable[[], None] | None:
-        """Packets first: one may be the answer that a timer waits for. The newest, as the daemon does it."""
+        """Return the next task. Like the daemon, read packets before timers, and the newest packet first.
+
+        A packet may be the answer that a timer is waiting for.
+        """
         if self.packets:
             arrived_ns, turn = self.packets.pop()
             if now_ns - arrived_ns <= WORTH_READING_NS:
@@ -38,8 +41,10 @@ class Crowd(Network):
     """A network whose members all run on the same processors."""
 
     def __init__(self, count: int, *, seed: int, processors: int, turn_ns: int) -> None:
-        """Args:
-        turn_ns: what a packet or a timer takes, with all that is sent in consequence.
+        """Create the network.
+
+        Args:
+            turn_ns: the CPU time for one packet or timer, including what it causes to be sent.
         """
         super().__init__(count, seed=seed)
         self._idle = processors
@@ -64,7 +69,7 @@ class Crowd(Network):
             self._run_member(self._queue_of_members.popleft(), self.now_ns + SLICE_NS)
 
     def _run_member(self, name: GatewayName, end_ns: int) -> None:
-        """One thing after the other, until the slice ends or there is nothing left."""
+        """Run a member's tasks until its time slice ends or none is left."""
         work = self._work[name]
         turn = work.next(self.now_ns) if self.now_ns < end_ns else None
         if turn is not None:

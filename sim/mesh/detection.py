@@ -1,4 +1,4 @@
-"""How long after a death the first member, and then all, hold the dead one for failed, as the mesh grows."""
+"""Measures how long the first member, and then all members, take to declare a dead member failed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _PATIENCE_NS = 30 * SECOND_NS
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Detection:
-    """Of one size of mesh, in several runs: from the death until then."""
+    """The times from a member's death to each stage of detection, for one mesh size."""
 
     members: int
     watched: int
@@ -25,14 +25,14 @@ class Detection:
     first_failed: Sample
     all_failed: Sample
     falsely_failed: int
-    """Verdicts about members that had not died."""
+    """How often a live member was declared dead."""
 
 
 def measure(members: int, *, watched: int, seeds: Iterable[int]) -> Detection:
     """Kill one member in each run.
 
     Raises:
-        RuntimeError: somebody did not notice within 30 s.
+        RuntimeError: some member did not notice within 30 s.
     """
     runs = [_run(members, watched=watched, seed=seed) for seed in seeds]
     return Detection(
@@ -60,7 +60,7 @@ def _run(members: int, *, watched: int, seed: int) -> tuple[int, int, int, int]:
 
 
 def table(*, sizes: Sequence[int] = SIZES, seeds: Sequence[int] = range(5)) -> Table:
-    """Ratios to the smallest mesh of the same kind."""
+    """Tabulate the results, with ratios to the smallest mesh of the same kind."""
     rows = []
     for watched in (0, WATCHERS):
         smallest: Detection | None = None

@@ -1,4 +1,4 @@
-"""What the experiments share: a settled mesh over sites, and how figures are printed."""
+"""Helpers for the experiments: a settled mesh with several sites, and result formatting."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from sim.mesh.site_map import SiteMap
 SIZES = (8, 32, 100, 320, 1_000)
 MEMBERS_A_SITE = 20
 SITES_MIN = 4
-"""Small meshes have small sites, so that all sizes cross some."""
+"""Even the smallest mesh spans this many sites."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """Durations of one thing in several runs."""
+    """One duration, measured in several runs."""
 
     values_ns: tuple[int, ...]
 
@@ -34,14 +34,14 @@ class Sample:
 
 
 def sites_of(count: int) -> int:
-    """As many sites as this many members have: 50 for 1,000."""
+    """Return the number of sites for a mesh of this size: 50 for 1,000 members."""
     return min(count, max(SITES_MIN, count // MEMBERS_A_SITE))
 
 
 def settled(
     count: int, *, seed: int, watched: int = 0, loss: float = 0.0, settings: SwimSettings = LAN
 ) -> Network:
-    """A mesh over sites in which everybody knows everybody, with nobody's timers in step."""
+    """Return a mesh in which all members know each other and their timers are not synchronised."""
     site_map = SiteMap(names(count), sites=sites_of(count), seed=seed)
     network = Network(count, seed=seed, settings=settings, watched=watched, loss=loss, site_map=site_map)
     network.start_settled()

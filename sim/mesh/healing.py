@@ -1,4 +1,4 @@
-"""A mesh is cut in two, each half fails the other, and the cut heals: until all see all again."""
+"""Measures how long a mesh takes to detect a partition into halves, and to recover after it."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ _PATIENCE_NS = 30 * SECOND_NS
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Healing:
-    """Of one size of mesh, in several runs."""
+    """The results for one mesh size."""
 
     members: int
     detected: Sample
-    """From the cut until everybody failed everybody of the other half."""
+    """From the partition until every member has declared the whole other half dead."""
     healed: Sample
     payload_bytes: float
-    """Sent by each member from the end of the cut until then, on average."""
+    """The average that a member sends from the end of the partition until recovery."""
 
 
 def measure(members: int, *, seeds: Iterable[int], loss: float = 0.0) -> Healing:
@@ -56,7 +56,7 @@ def _run(members: int, *, seed: int, loss: float) -> tuple[int, int, int]:
 
 
 def table(*, sizes: Sequence[int] = SIZES, seeds: Sequence[int] = range(3)) -> Table:
-    """Ratios to the smallest mesh."""
+    """Tabulate the results, with ratios to the smallest mesh."""
     found = [measure(members, seeds=seeds) for members in sizes]
     return table_of(
         f"Half and half cut apart: seconds, median (least to most) of {len(seeds)} simulated runs",

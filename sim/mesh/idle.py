@@ -1,4 +1,4 @@
-"""What membership costs each member while nothing happens, as the mesh grows."""
+"""Measures the membership traffic of each member in an idle mesh."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from gossipsa.core.swim.settings import SECOND_NS
 from sim.mesh.experiment import SIZES, settled, sites_of, table_of
 
 MEASURED_NS = 30 * SECOND_NS
-"""In it, everybody tries its streams twice."""
+"""Long enough for every member to check its TCP paths twice."""
 SETTLE_NS = 30 * SECOND_NS
-"""After a change, comparisons of tables fall back to their longest interval within this time."""
+"""After a change, state exchanges return to their longest interval within this time."""
 LOCATE_NS = SECOND_NS // 4
-"""For each member: they ask out of turn where each other one is, four a second, until they know all."""
+"""Added for each member, because members request each other's coordinates at four per second."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Idle:
-    """Of one member in one second, on average; bytes are those of packets before sealing."""
+    """The average traffic of one member per second. Bytes are counted before encryption."""
 
     members: int
     packets: float
     payload_bytes: float
     packets_most: float
-    """Of the member that sends most."""
+    """The packet rate of the busiest member."""
     streams: int
-    """Packets of all members that needed a stream."""
+    """The total number of packets that were sent over TCP."""
 
 
 def measure(members: int, *, watched: int = 0, seed: int = 1) -> Idle:
-    """When all that followed the start is over."""
+    """Measure a mesh after its start-up traffic has ended."""
     network = settled(members, seed=seed, watched=watched)
     network.run(SETTLE_NS + members * LOCATE_NS)
     network.forget()
@@ -49,7 +49,7 @@ def measure(members: int, *, watched: int = 0, seed: int = 1) -> Idle:
 
 
 def table(*, sizes: Sequence[int] = SIZES, seeds: Sequence[int] = (1,)) -> Table:
-    """Ratios to the smallest mesh."""
+    """Tabulate the results, with ratios to the smallest mesh."""
     found = [measure(members, seed=seeds[0]) for members in sizes]
     return table_of(
         "Idle: each member, each second",

@@ -20,7 +20,7 @@ from sim.mesh.credentials import MemberCredentials
 from sim.mesh.site_map import SiteMap
 
 NEWCOMER = GatewayName("newcomer")
-"""Nobody; only asks members what they say of themselves."""
+"""A name that is not a member. It is used only to request each member's own state."""
 FIRST_ADDRESS = ip_address("10.0.0.1")
 WAITING_MAX = 512
 """Packets that the socket of a paused host holds, each way."""
@@ -29,7 +29,7 @@ Latency = Callable[[GatewayName, GatewayName], float]
 """Milliseconds one way."""
 
 STREAM_TIMEOUT_NS = 200 * MILLISECOND_NS
-"""TCP's first retransmission timeout; it doubles each time."""
+"""TCP's first retransmission timeout, which doubles with each retransmission."""
 STREAM_RETRANSMISSIONS_MAX = 5
 
 
@@ -43,7 +43,7 @@ def uniform_latency(milliseconds: float) -> Latency:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Told:
-    """An event as an observer was told it."""
+    """A membership event, with its time and the member that reported it."""
 
     at_ns: int
     observer: GatewayName
@@ -54,7 +54,7 @@ class Told:
 class Traffic:
     packets: int = 0
     streams: int = 0
-    """Packets among them that needed a stream."""
+    """How many of the packets were sent over TCP."""
     payload_bytes: int = 0
 
 
@@ -65,7 +65,7 @@ class Host:
     name: GatewayName
     boots: int = 0
     began_ns: int = 0
-    """When the present boot started."""
+    """When the current instance started."""
     swim: Swim | None = None
     paused: bool = False
     waiting: list[tuple[GatewayName, bytes]] = field(default_factory=list)
@@ -77,7 +77,7 @@ class Host:
 
 
 class Network:
-    """Members that know each other by name only; time passes in `run`."""
+    """Members that address each other by name. Time advances only in `run`."""
 
     def __init__(
         self,
@@ -92,12 +92,14 @@ class Network:
         sluggish_ms: float = 0.0,
         site_map: SiteMap | None = None,
     ) -> None:
-        """Args:
-        jitter: fraction by which a packet's latency may exceed that of its path.
-        loss: probability that a packet is lost, each way.
-        watched: every member watches the next so many.
-        sluggish_ms: timers fire, and packets are read, up to this late.
-        site_map: sites of the members, and their latencies; one site if None.
+        """Create the network. No member runs until it is started.
+
+        Args:
+            jitter: the fraction by which a packet's latency may exceed that of its path.
+            loss: the probability that a packet is lost, each way.
+            watched: how many of the following members each member watches.
+            sluggish_ms: timers fire, and packets are read, up to this late.
+            site_map: the members' sites and latencies; one site if None.
         """
         self.random = Random(seed)
         self.settings = settings
@@ -116,13 +118,13 @@ class Network:
         self.history: list[Told] = []
         """All events ever."""
         self.blocked: Callable[[GatewayName, GatewayName], bool] = lambda sender, receiver: False
-        """Whether nothing passes from one to another, neither datagrams nor streams."""
+        """Returns whether both UDP and TCP are blocked from a sender to a receiver."""
         self.blocked_datagrams: Callable[[GatewayName, GatewayName], bool] = lambda sender, receiver: False
         self.blocked_streams: Callable[[GatewayName, GatewayName], bool] = lambda sender, receiver: False
         self.live_pairs = 0
-        """How many take how many for alive, all observers together, as their events tell."""
+        """The number of (observer, member) pairs in which the observer considers the member alive."""
         self.updates_seen: dict[GatewayName, int] = {}
-        """Updates sent about each member, but for full states."""
+        """How many updates were sent about each member, not counting full state exchanges."""
         self._queue: list[tuple[int, int, Callable[[], object]]] = []
         self._order = 0
         self.decode: Callable[[bytes], SwimPacket] = msgspec.msgpack.Decoder(SwimPacket).decode
@@ -130,7 +132,7 @@ class Network:
     # Faults.
 
     def start(self, name: GatewayName, *, seeds: Sequence[GatewayName] | None = None) -> Swim:
-        """Boot a member; it joins by all the others unless told otherwise, by some of very many."""
+        """Boot a member. By default its seeds are all other members, or a sample in a large mesh."""
         host = self.hosts[name]
         swim = self._boot(host)
         if seeds is None:
@@ -140,7 +142,7 @@ class Network:
         return swim
 
     def start_settled(self) -> None:
-        """Boot everybody as if they had found each other long ago: each is handed the claims of all."""
+        """Boot all members as an established mesh, by handing each the signed state of all others."""
         claims = []
         for name in self.names:
             swim = self._boot(self.hosts[name])
@@ -161,14 +163,14 @@ class Network:
         self.forget()
 
     def forget(self) -> None:
-        """Begin to count anew."""
+        """Clear the recorded events and traffic counters."""
         self.told.clear()
         self.history.clear()
         for host in self.hosts.values():
             host.sent = Traffic()
 
     def start_all(self, *, settle_ns: int = 2 * SECOND_NS) -> None:
-        """Boot everybody within 50 ms, and let them find each other."""
+        """Boot all members within 50 ms, and let them find each other."""
         for name in self.names:
             self.at(self.now_ns + self.random.randrange(50 * MILLISECOND_NS), partial(self.start, name))
         self.run(settle_ns)
@@ -198,11 +200,11 @@ class Network:
             self._receive(host, sender, data)
 
     def hold(self, name: GatewayName) -> None:
-        """Messages are processed no more, in neither direction, while timers fire (Lifeguard's anomaly)."""
+        """Queue a member's messages in both directions while its timers run (Lifeguard's anomaly)."""
         self.hosts[name].held = True
 
     def release(self, name: GatewayName) -> None:
-        """What was to be sent goes out, and what arrived is read."""
+        """End `hold`: send and deliver the queued messages."""
         host = self.hosts[name]
         host.held = False
         unsent, host.unsent = host.unsent, []
@@ -226,9 +228,9 @@ class Network:
         heapq.heappush(self._queue, (at_ns, self._order, action))
 
     def run(self, duration_ns: int, *, until: Callable[[], bool] | None = None) -> int:
-        """Let time pass, at most so long, or until a condition holds; returns how long it took.
+        """Run for `duration_ns`, or until a condition holds, and return the elapsed time.
 
-        The condition is looked at every millisecond.
+        The condition is checked every millisecond.
         """
         start_ns = self.now_ns
         end_ns = start_ns + duration_ns
@@ -245,7 +247,7 @@ class Network:
         self.now_ns = end_ns
         return duration_ns
 
-    # Looking.
+    # Queries.
 
     def swim(self, name: GatewayName) -> Swim:
         swim = self.hosts[name].swim
@@ -256,11 +258,11 @@ class Network:
         return [name for name, host in self.hosts.items() if host.swim is not None]
 
     def live_view(self, name: GatewayName) -> set[GatewayName]:
-        """Whom a member takes for alive, suspects included."""
+        """Return the members that this member considers alive or suspected."""
         return {view.name for view in self.swim(name).members.values() if view.state.live}
 
     def agreed(self) -> bool:
-        """Everybody running sees everybody running alive, in its present boot, and nobody else."""
+        """Return whether every running member sees exactly the other running instances as alive."""
         running = set(self.running())
         return all(
             self.live_view(name) == running - {name}
@@ -275,7 +277,7 @@ class Network:
     def count(self, kind: type[object]) -> int:
         return sum(isinstance(told.event, kind) for told in self.told)
 
-    # Machinery.
+    # Running the members.
 
     def _do(self, host: Host, outputs: Outputs) -> None:
         for output in outputs:
@@ -295,7 +297,7 @@ class Network:
     def _set_timer(self, host: Host, swim: Swim) -> None:
         wake_ns = max(self.now_ns, swim.next_deadline_ns())
         if host.wake_ns is not None and host.wake_ns <= wake_ns:
-            # It fires early, finds nothing due, and is set again.
+            # The existing timer fires earlier, and is then set again.
             return
         host.wake_ns = wake_ns
 
@@ -359,7 +361,7 @@ class Network:
         return blocked or self.random.random() < self.loss
 
     def _stream_delay_ns(self, sender: GatewayName, receiver: GatewayName) -> int | None:
-        """What TCP takes to repeat what was lost; None if it gives up. A stream needs both directions."""
+        """Return TCP's retransmission delay, or None if it gives up. TCP needs both directions."""
         for one, other in ((sender, receiver), (receiver, sender)):
             if self.blocked(one, other) or self.blocked_streams(one, other):
                 return None
@@ -390,10 +392,10 @@ class Network:
         self._do(host, swim.handle(sender, self.decode(data), now_ns=self.now_ns))
 
     def _take_turn(self, host: Host, turn: Callable[[], None], *, is_packet: bool) -> None:
-        """A member has something to do, and does it at once."""
+        """Run a member's task at once. `Crowd` overrides this to queue it."""
         turn()
 
 
 def boot_id(name: GatewayName, number: int) -> BootId:
-    """A different one for each boot; successive ones are in no order."""
+    """Return an instance ID for a member's nth start. Successive IDs are unordered."""
     return BootId(Random(f"{name} {number}").randbytes(16))

@@ -1,4 +1,4 @@
-"""Where the members of a mesh are: sites on a map, and how long a packet takes from one to another."""
+"""Places members at sites on a map, and derives the latencies between them."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class SiteMap:
         return f"site{self._sites[name]:02}"
 
     def one_way_ms(self, sender: GatewayName, receiver: GatewayName) -> float:
-        """Without jitter."""
+        """Return the one-way latency, without jitter."""
         here, there = self._sites[sender], self._sites[receiver]
         if here == there:
             return NEAR_MS

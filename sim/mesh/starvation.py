@@ -1,15 +1,15 @@
-"""Lifeguard's own experiment: some members are starved of CPU again and again; who is wrongly taken for dead?
+"""Lifeguard's experiment: starve some members of CPU, and count the healthy members declared dead.
 
-After arXiv 1707.00788 section V (its interval experiment): 128 members, some of which all at once process no
-messages for a while, neither those to be sent nor those received, process all that has piled up, and stop
-again, for two minutes; their timers run. A false positive is a verdict about a member that is not among them,
-counted at every member that comes to hold it; "at healthy members" leaves out what the starved ones hold.
+This follows the interval experiment of arXiv 1707.00788, section V. For two minutes, some of 128 members
+repeatedly stop sending and receiving, all at the same time, and then process their backlog. Their timers keep
+running. A false positive is counted at every member that declares a healthy member dead. "At healthy members"
+leaves out the starved observers.
 
-Ours are the grid, a part of the ranges of the paper, the virtual network (0.3 ms one way, no loss), how much
-a socket holds meanwhile, and that a run ends after exactly two minutes. The figures of Lifeguard are those
-that it published for its own grid, on real hosts: the shares compare, the counts do not.
+We differ from the paper in using a subset of its parameters, a virtual network (0.3 ms one way, no loss), a
+fixed socket buffer, and runs of exactly two minutes. Lifeguard's figures are the published ones, from real
+hosts, so only the ratios are comparable.
 
-Plain SWIM is our own core, with all that Lifeguard and we add switched off, at the timing of memberlist.
+"Plain SWIM" is our own core with memberlist's timing, and with Lifeguard's and our extensions disabled.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ QUIET_NS = 15 * SECOND_NS
 STARVED = (4, 16)
 STILL_MS = (8_192, 16_384, 32_768)
 RUNNING_MS = (64, 4_096)
-"""A part of the paper's grid: standstills that are shorter harm neither."""
+"""A subset of the paper's parameters. Shorter stalls harm neither protocol."""
 
 _SUSPICION_NS = int(5 * log10(MEMBERS) * SECOND_NS)
 
@@ -63,13 +63,14 @@ PLAIN_SWIM = SwimSettings(
     buddy=False,
     stall_ns=0,
     health_max=0,
-    # Out of reach: nobody is damped.
+    # Thresholds that are never reached, to disable flap damping.
     flap_suppress_max_ns=64 * LAN.flap_half_life_ns,
     flap_suppress_penalty=1 << 60,
 )
 """SWIM (DSN 2002) with memberlist's timing: 500 ms for an answer, 500 ms for relays, 5 log10(N) s to refute.
 
-The second ping of a probe stands for memberlist's over a stream."""
+The second ping of a probe stands in for memberlist's TCP ping.
+"""
 
 PATIENT = replace(
     LAN,
@@ -81,12 +82,12 @@ PATIENT = replace(
     gossip_interval_ns=PLAIN_SWIM.gossip_interval_ns,
     exchange_interval_ns=PLAIN_SWIM.exchange_interval_ns,
 )
-"""Ours, as patient as Lifeguard was in its experiment."""
+"""gossipsa's protocol with the timeouts of Lifeguard's experiment."""
 
 _SETTINGS = {"SWIM": PLAIN_SWIM, "as patient": PATIENT, "lan": LAN}
 
 LIFEGUARD = (0.0153, 0.0189, 1.106, 0.980)
-"""Lifeguard's share of SWIM's: false positives, at healthy members, messages, bytes (its tables)."""
+"""Lifeguard's published ratios to SWIM: false positives, those at healthy members, messages, bytes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -180,10 +181,10 @@ def table(
     run_ns: int = RUN_NS,
     say: Callable[[str], None] = _say,
 ) -> Table:
-    """All combinations of starved members, standstill and run, for each of the three, on all processors.
+    """Run every combination of parameters for the three protocol variants, on all processors.
 
     Args:
-        members: fewer are as many fewer that are starved.
+        members: the mesh size. The number of starved members is scaled with it.
     """
     starved = [count * members // MEMBERS for count in STARVED]
     sums = dict.fromkeys(_SETTINGS, Starvation())

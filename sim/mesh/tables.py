@@ -21,12 +21,12 @@ EXPERIMENTS: dict[str, Callable[[Sequence[int], Sequence[int]], Table]] = {
 
 
 def tables(*, sizes: Sequence[int] = BENCH_SIZES, full: bool = False) -> Iterator[Table]:
-    """The tables for `make bench`, one after the other as they are ready; some minutes in all.
+    """Yield the tables for `make bench` as they become ready. This takes a few minutes.
 
-    With `sim.mesh.experiment.SIZES` up to 1,000 members, which takes an hour or more.
+    With `sim.mesh.experiment.SIZES`, which goes up to 1,000 members, it takes an hour or more.
 
     Args:
-        full: more runs of each size, and Lifeguard's experiment with as many members as it had.
+        full: more runs of each size, and Lifeguard's experiment at its original size.
     """
     seeds = range(3 if full else 1)
     yield detection.table(sizes=sizes, seeds=seeds)

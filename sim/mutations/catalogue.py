@@ -1,4 +1,4 @@
-"""The planted bugs: one or more for every promise, in core, wire, driver and client."""
+"""The planted bugs, in the core, the wire format, the driver and the client."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _KILL_AND_REPLAY = "g3 c3; 500 crash g1 +9000; 2600 replay c1; 3200 replay c1"
 
 @contextmanager
 def _receives_what_was_changed() -> Iterator[Mapping[str, Any]]:
-    """A kernel that passes on what does not authenticate."""
+    """Make the kernel accept packets that fail authentication."""
     receive = Host.receive_esp
 
     def receive_esp(host: Host, packet: bytes, source: Any, destination: Any) -> None:
@@ -111,7 +111,7 @@ def _any_acknowledgement_will_do(replicator: Replicator, sender: Any, message: A
     for version in message.versions:
         owned = replicator.get(version.client)
         if owned is not None and sender in owned.copies:
-            # Of whatever version: nothing is ever sent again.
+            # Count any version as the newest, so that nothing is retransmitted.
             owned.copies[sender].acknowledged = 10**9
             replicator._deliveries[sender].forget(version.client)
     return []

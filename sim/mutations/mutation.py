@@ -13,7 +13,7 @@ from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
 
 STANDARD = "standard"
-"""In place of a scenario: the standard campaign."""
+"""A value of `Mutation.where` that selects the standard campaign."""
 SEEDS_MAX = 24
 
 Planted = Callable[[], AbstractContextManager[Mapping[str, Any]]]
@@ -29,21 +29,21 @@ class Mutation:
     where: str
     """Name of a scenario, STANDARD, or a schedule."""
     checker: str
-    """The promise that is expected to be seen broken first."""
+    """The checker that is expected to find the bug first."""
     plant: Planted
-    """While entered, the bug is there; gives arguments for `run`."""
+    """A context manager that plants the bug, and yields extra arguments for `run`."""
     first_seed: int = 0
-    """Where the search of the test begins, so that it is short; the table always begins at 0."""
+    """The seed at which the test starts, to keep it short. The table always starts at 0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """What became of a planted bug."""
+    """The result of searching for a planted bug."""
 
     checker: str | None
-    """The promise that was seen broken; None if no seed did."""
+    """The checker that found the bug; None if no seed showed it."""
     seeds: int
-    """How many were run until then."""
+    """The number of seeds run."""
     violation: str
 
 
@@ -72,7 +72,7 @@ def patched(owner: Any, name: str, value: object, **planted: Any) -> Iterator[Ma
 
 @contextmanager
 def planted(**arguments: Any) -> Iterator[Mapping[str, Any]]:
-    """A bug that needs nothing but other parts: `make_driver` and the like."""
+    """Plant a bug that only needs arguments for `run`, such as `make_driver`."""
     yield arguments
 
 

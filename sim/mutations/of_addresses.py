@@ -1,4 +1,4 @@
-"""Planted bugs of service addresses: two gateways with one, addresses that come late, or are lost."""
+"""Planted bugs that concern service addresses: duplicate holders, and late or lost addresses."""
 
 from __future__ import annotations
 

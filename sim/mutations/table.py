@@ -15,10 +15,10 @@ _say = partial(print, flush=True)
 
 
 def print_table(names: Sequence[str], *, jobs: int, seeds_max: int, say: Callable[[str], None] = _say) -> int:
-    """Searches for all planted bugs, or for those named.
+    """Search for all planted bugs, or the named ones, and print the results.
 
     Returns:
-        How many were not found, or by another checker than they should be.
+        The number of bugs that were not found, or found by an unexpected checker.
     """
     chosen = [name for name in _BY_NAME if not names or name in names]
     say(f"{'planted bug':<28} {'found by':<22} {'seeds':>5}  what is wrong")
@@ -46,5 +46,5 @@ def _search_all(names: Sequence[str], *, jobs: int, seeds_max: int) -> Iterator[
 
 
 def _search_named(name: str, *, seeds_max: int) -> Finding:
-    # By name: what plants a bug is code, and stays in its process.
+    # Workers get the name, because a mutation contains lambdas, which cannot be pickled.
     return search(_BY_NAME[name], seeds_max=seeds_max)

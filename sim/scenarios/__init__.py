@@ -1,4 +1,7 @@
-"""What is done to a cluster, by name. Times and victims follow from the seed."""
+"""Scripted scenarios, by name. The seed decides their times and victims.
+
+Start at `scenario`. The scripts are in `kills`, `daemons`, `partitions`, `planned` and `storms`.
+"""
 
 from __future__ import annotations
 

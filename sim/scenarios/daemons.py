@@ -1,4 +1,4 @@
-"""Parts of a gateway die, or fall silent, while its IKE daemon answers: no client may move."""
+"""Scenarios in which a daemon or the mesh link fails on a running host. No client may move."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 
 def _gossipsa_killed(stage: Stage) -> None:
-    """One gossipsa dies and is started again, much later or at once; then another, then the first again."""
+    """Kill and restart one gossipsa, then another, then the first again, with random downtimes."""
     first, second = stage.gateways()[:2]
     for start_s, victim in ((0.5, first), (12.0, second), (22.0, first)):
         away_s = stage.random.choice((0.3, 2.0, 6.0))
@@ -20,14 +20,14 @@ def _gossipsa_killed(stage: Stage) -> None:
 
 
 def _gossipsa_stalled(stage: Stage) -> None:
-    """The process gets no time for a while; the host is well."""
+    """Stall each gossipsa in turn, while its host keeps running."""
     for index, name in enumerate(stage.gateways()):
         stall_ns = stage.random.choice((150, 800, 4_000)) * MILLISECOND_NS
         stage.after(index * 6, partial(stage.faults.pause_gossipsa, name, stall_ns))
 
 
 def _gossipsa_left(stage: Stage) -> None:
-    """One gossipsa is stopped in good order, and started again when nobody has copies of its clients."""
+    """Stop one gossipsa cleanly, and restart it after the copies of its records have expired."""
     victim = stage.gateways()[0]
     stage.after(1, lambda: stage.faults.leave(victim, 20 * SECOND_NS))
 

@@ -1,4 +1,4 @@
-"""Hosts die: the reason for everything."""
+"""Scenarios in which hosts lose power."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def _kill(stage: Stage) -> None:
 
 
 def _second_failover(stage: Stage) -> None:
-    """The victim dies, and then whoever took one of its clients over."""
+    """Crash a gateway, and then the new owner of one of its clients."""
     victim = stage.gateways()[0]
     first = stage.random.uniform(0, 2)
     stage.after(first, lambda: stage.faults.crash_host(victim))
@@ -35,7 +35,7 @@ def _second_failover(stage: Stage) -> None:
         if moved:
             stage.faults.crash_host(stage.random.choice(moved))
 
-    # From in the middle of the first takeover's aftermath until long after it.
+    # The second crash comes during the first takeover's follow-up work, or long after it.
     stage.after(first + stage.random.choice((2.0, 3.5, 6.0)), kill_taker)
     stage.after(20, stage.faults.heal)
 
@@ -49,9 +49,9 @@ def _rolling_restart(stage: Stage) -> None:
 
 
 def _reconnect(stage: Stage) -> None:
-    """A host dies, and one of its clients cannot be told: after a while it connects anew, to any gateway.
+    """Crash a host while one of its clients cannot be redirected. That client later reconnects.
 
-    Nobody may go on trying to take it over, let alone take it away from where it is now.
+    The standbys must then stop trying to take it over, and must not take it from its new gateway.
     """
     victim, *others = stage.gateways()
     cluster, faults = stage.cluster, stage.faults

@@ -1,4 +1,4 @@
-"""The network breaks in two, or a gateway looks dead and is not."""
+"""Scenarios with network partitions, and with gateways that only look dead."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 
 def _partition_and_heal(stage: Stage) -> None:
-    """Gateways and clients are divided at random; later everything is well again."""
+    """Partition gateways and clients at random, twice, and repair each partition."""
 
     def divide() -> None:
         gateways = stage.gateways()
@@ -28,7 +28,7 @@ def _partition_and_heal(stage: Stage) -> None:
 
 
 def _one_way(stage: Stage) -> None:
-    """One gateway is not heard any more by the other gateways, or hears none of them."""
+    """Cut one direction between a gateway and all other gateways."""
     victim, *others = stage.gateways()
     deaf = stage.random.random() < 0.5
 
@@ -42,7 +42,7 @@ def _one_way(stage: Stage) -> None:
 
 
 def _cut_off(stage: Stage) -> None:
-    """One gateway is cut off from all others, but every client still reaches everybody."""
+    """Cut one gateway off from the others, while every client still reaches all gateways."""
     victim, *others = stage.gateways()
 
     def cut() -> None:
@@ -54,16 +54,16 @@ def _cut_off(stage: Stage) -> None:
 
 
 def _stalled_host(stage: Stage) -> None:
-    """A virtual machine stands still, long enough to lose its clients, and goes on as if nothing had been."""
+    """Stall a host, in some seeds for long enough to lose its clients, and resume it."""
     victim = stage.gateways()[0]
     stall_ns = stage.random.choice((100, 400, 1_500, 6_000)) * MILLISECOND_NS
     stage.after(1, lambda: stage.faults.pause_host(victim, stall_ns))
 
 
 def _torn(stage: Stage) -> None:
-    """A host dies while the mesh is in two halves that clients reach alike: both take its clients over.
+    """Crash a host while the mesh is partitioned, so that both halves take its clients over.
 
-    A client obeys one half and then the other; afterwards only one gateway may believe that it serves it.
+    A client confirms one half and then the other. Afterwards it must have only one owner.
     """
     victim, *others = stage.gateways()
     at = stage.random.randrange(1, len(others))

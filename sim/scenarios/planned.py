@@ -1,4 +1,4 @@
-"""Clients are moved by plan, from gateways that live: nobody loses one, whoever dies in the middle."""
+"""Scenarios with switchovers. No client may be lost, whichever gateway dies in the middle."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _MANY = ClusterSettings(clients=16)
 
 
 def _drain(stage: Stage) -> None:
-    """A gateway is emptied, powered off, and used again."""
+    """Drain a gateway, power it off, and boot it again."""
     faults, victim = stage.faults, stage.gateways()[0]
     stage.after(stage.random.uniform(0, 2), lambda: faults.drain(victim))
     stage.after(12, lambda: faults.crash_host(victim))
@@ -21,7 +21,7 @@ def _drain(stage: Stage) -> None:
 
 
 def _undrain(stage: Stage) -> None:
-    """The operator changes his mind in the middle, and again."""
+    """Cancel a drain in the middle, then drain and undrain again."""
     faults, victim = stage.faults, stage.gateways()[0]
     begin = stage.random.uniform(0, 2)
     stage.after(begin, lambda: faults.drain(victim))
@@ -31,7 +31,7 @@ def _undrain(stage: Stage) -> None:
 
 
 def _target_dies(stage: Stage) -> None:
-    """One of those that take the clients dies while it does."""
+    """Crash a gateway while it receives the clients of a drain."""
     faults = stage.faults
     victim, target = stage.gateways()[:2]
     stage.after(1, lambda: faults.drain(victim))
@@ -41,7 +41,7 @@ def _target_dies(stage: Stage) -> None:
 
 
 def _owner_dies(stage: Stage) -> None:
-    """The gateway that is being emptied dies before it is empty."""
+    """Crash the draining gateway before the drain has finished."""
     faults, victim = stage.faults, stage.gateways()[0]
     stage.after(1, lambda: faults.drain(victim))
     stage.after(1 + stage.random.uniform(0.002, 0.1), lambda: faults.crash_host(victim))
@@ -49,7 +49,7 @@ def _owner_dies(stage: Stage) -> None:
 
 
 def _owner_restarts(stage: Stage) -> None:
-    """Only its gossipsa dies, and goes on emptying the gateway when it is back."""
+    """Kill only the draining gateway's gossipsa, which resumes the drain after its restart."""
     faults, victim = stage.faults, stage.gateways()[0]
     killed = 1 + stage.random.uniform(0.002, 0.1)
     stage.after(1, lambda: faults.drain(victim))
@@ -64,7 +64,7 @@ def _lossy(stage: Stage) -> None:
 
 
 def _cut(stage: Stage) -> None:
-    """Owner and targets lose each other, and both reach the clients."""
+    """Cut the mesh between the draining gateway and the targets, while both reach the clients."""
     faults, victim = stage.faults, stage.gateways()[0]
 
     def cut() -> None:
@@ -79,7 +79,7 @@ def _cut(stage: Stage) -> None:
 
 
 def _unreachable(stage: Stage) -> None:
-    """The clients hear the gateways that are to take them, or not even that, and are never heard by them."""
+    """Cut the path from the clients to the targets of a drain, in some seeds in both directions."""
     faults = stage.faults
     victim, *others = stage.gateways()
     cuts: list[Cut] = []
@@ -98,7 +98,7 @@ def _unreachable(stage: Stage) -> None:
 
 
 def _ike_daemon_missing(stage: Stage) -> None:
-    """The IKE daemon dies. It comes back while its clients are being moved, or when they are gone."""
+    """Kill the IKE daemon, and restart it during or after the move of its clients."""
     faults, victim = stage.faults, stage.gateways()[0]
     missing_s = 1 + stage.cluster.settings.takeover.ike_daemon_absence_ns / SECOND_NS
     away_s = stage.random.choice((stage.random.uniform(0.01, 0.1), 8.0))
@@ -107,7 +107,7 @@ def _ike_daemon_missing(stage: Stage) -> None:
 
 
 def _return(stage: Stage) -> None:
-    """A gateway dies and comes back; once it has been well for a while, its clients come back."""
+    """Crash and reboot a gateway, which gets its clients back by failback."""
     faults, victim = stage.faults, stage.gateways()[0]
     stage.after(1, lambda: faults.crash_host(victim))
     stage.after(8, lambda: faults.restart_host(victim))

@@ -1,4 +1,4 @@
-"""A scenario, and a run of it."""
+"""Defines a scenario and runs it."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from sim.virtual_clock import SECOND_NS
 WARM_UP_NS = 4 * SECOND_NS
 """Until all gateways have joined, and all clients are connected and replicated."""
 REST_S = 8
-"""Longer than anything waits that a gateway may still do for a client."""
+"""How long the mesh must stay settled. Longer than any timer that could still act on a client."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,7 +33,7 @@ class Stage:
     random: Random
 
     def after(self, seconds: float, action: Callable[[], object]) -> None:
-        """Does something so much after the warm-up."""
+        """Schedule an action, in seconds after the warm-up."""
 
         def act() -> None:
             action()
@@ -41,7 +41,7 @@ class Stage:
         self.cluster.clock.at(SECOND_NS + WARM_UP_NS + int(seconds * SECOND_NS), act)
 
     def gateways(self) -> list[str]:
-        """Names, in an order that the seed decides."""
+        """Return the gateways' names in a random order."""
         names = list(self.cluster.hosts)
         self.random.shuffle(names)
         return names
@@ -49,26 +49,27 @@ class Stage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """What happens to a cluster."""
+    """A cluster, a script of faults and the time limits for recovery."""
 
     name: str
     summary: str
-    """One line, for people."""
+    """A one-line description for the help text."""
     script: Callable[[Stage], None]
-    """Arranges what will happen, before the start."""
+    """Schedules the faults, before the cluster starts."""
     duration_s: float
-    """After the warm-up; faults end well before."""
+    """Counted from the end of the warm-up. The faults end well before."""
     cluster: ClusterSettings = field(default_factory=ClusterSettings)
     patience: Patience = field(default_factory=Patience)
     healed_s: float | None = None
-    """After the warm-up, when nothing is broken any more: the run ends when the mesh has been at rest for
-    `REST_S` then. None for one that runs to its end.
+    """When all faults are repaired, in seconds after the warm-up.
+
+    From then on, the run ends once the mesh has been settled for `REST_S`. None runs the full duration.
     """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """What came of a run."""
+    """The result of a run."""
 
     scenario: str
     seed: int
@@ -76,7 +77,7 @@ class Outcome:
     checkers: tuple[Checker, ...]
     violation: Violation | None
     reproduction: str
-    """Command that repeats this very run."""
+    """The command that repeats this run."""
 
 
 def run(
@@ -92,12 +93,12 @@ def run(
     make_watchers: Sequence[Callable[[Cluster], Watcher]] = (),
     copy_trace_to: IO[str] | None = None,
 ) -> Outcome:
-    """Runs a scenario from a seed until it ends or a checker finds something.
+    """Run a scenario until it ends or a checker finds a violation.
 
     Args:
         make_core, make_driver, make_client: replaced by tests that plant bugs.
-        make_cluster: one with more in it.
-        make_watchers: who looks on besides the checkers.
+        make_cluster: a subclass of `Cluster`, such as one with service addresses.
+        make_watchers: observers in addition to the checkers.
     """
     settings = replace(
         scenario.cluster,
@@ -125,9 +126,7 @@ def run(
             checker.settle()
     except Violation as found:
         violation = found
-    except (
-        Exception
-    ):  # The core must take whatever comes: an exception out of it is a finding like any other.
+    except Exception:  # The core must handle any input, so an exception counts as a violation.
         violation = Violation("NothingRaises", cluster.clock.now_ns, traceback.format_exc(limit=-3))
     return Outcome(
         scenario=scenario.name,

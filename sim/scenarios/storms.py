@@ -1,4 +1,4 @@
-"""Everything at once, and keys that are nearly used up."""
+"""Scenarios with many overlapping faults, and with sequence numbers that are nearly exhausted."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _STORM_S = 40.0
 
 
 def _storm(stage: Stage) -> None:
-    """Random faults, some of them at the same time; then all is healed, and the mesh must come to rest."""
+    """Inject random, overlapping faults. Then repair everything, after which the mesh must settle."""
     random, faults = stage.random, stage.faults
 
     def any_gateway() -> str:
@@ -89,10 +89,10 @@ def _storm(stage: Stage) -> None:
 
 
 def _busy_kill(stage: Stage) -> None:
-    """Clients so busy that a taker's lanes last a second or two, while no IKE passes, so no rekey either.
+    """Exhaust a new owner's lanes every second or two, while blocked IKE prevents a rekey.
 
-    It must raise its numbers in time, or its kernel stop at the limit if gossipsa is dead. Then it dies as
-    well, and another goes on under the same keys.
+    The new owner must move to its next lane in time. If its gossipsa is dead, the kernel must stop at the
+    packet limit. Then that gateway crashes too, and a third continues under the same keys.
     """
     cluster, faults = stage.cluster, stage.faults
     victim = stage.gateways()[0]

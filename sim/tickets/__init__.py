@@ -1,1 +1,1 @@
-"""Clients that hold their own state, in the simulator."""
+"""Simulates failover by ticket. Start at `cluster`, which runs the real client agent for each client."""

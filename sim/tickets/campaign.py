@@ -1,4 +1,4 @@
-"""The standard campaign with clients that hold their own state."""
+"""The standard campaign with clients that store tickets."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _COPIES = ("0", "0", "0", "1")
 
 
 def draw_ticket_schedule(seed: int) -> Schedule:
-    """The faults of a seed of the standard campaign. Of most clients there is no copy."""
+    """Draw the seed's standard schedule, with tickets. Three seeds in four have no replicas."""
     drawn = draw_schedule(seed)
     copies = RandomStreams(seed).stream("copies").choice(_COPIES)
     return Schedule(drawn.gateways, drawn.clients, (Fault(0, "tickets", (copies,)), *drawn.faults))

@@ -1,4 +1,4 @@
-"""Promises of tickets, besides those that hold for every run."""
+"""The checkers that apply only to runs with tickets."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ _IN_TIME_NS = 10 * SECOND_NS
 
 
 class KeysAreReplacedFirst(Checker):
-    """No gateway sends to a client under a key that the client never had: a ticket has no keys of CHILD_SAs,
-    and what stands in for them is replaced first."""
+    """No gateway sends to a client under a key that the client never had.
+
+    A ticket has no CHILD_SA keys, so the new owner must rekey its placeholder keys before it sends.
+    """
 
     observes = (ClientMoved, EspSent)
 
@@ -21,9 +23,9 @@ class KeysAreReplacedFirst(Checker):
         super().__init__(cluster, patience)
         self._known: dict[str, set[str]] = {}
         self._spis: dict[str, set[int]] = {}
-        """By client, of all its SAs. A ticket names no other: that is of a rekey whose answer was lost."""
+        """By client: all its SPIs. Any other SPI is from a rekey whose response was lost, not a ticket."""
         self._connections: dict[str, list[Client]] = {}
-        """By client: it may have connected anew before its gateway sends under the newest key."""
+        """By client: all its connections, since it may reconnect before a gateway uses the newest key."""
 
     def observe(self, observation: Observation) -> None:
         assert isinstance(observation, ClientMoved | EspSent)
@@ -45,13 +47,15 @@ class KeysAreReplacedFirst(Checker):
 
 
 def watch_keys(cluster: Cluster) -> KeysAreReplacedFirst:
-    """Looks on wherever clients have tickets."""
+    """Create the checker that every run with tickets uses."""
     return KeysAreReplacedFirst(cluster, Patience())
 
 
 class TicketsCarry(Checker):
-    """A client whose gateway is dead is at another one in time. For runs in which a gateway dies and stays
-    dead, and all clients have tickets."""
+    """A dead gateway's clients fail over in time.
+
+    Only for runs in which all clients have tickets and the gateway stays dead.
+    """
 
     def sample(self) -> None:
         if not self.undisturbed_for(_IN_TIME_NS):

@@ -1,4 +1,4 @@
-"""A cluster beside whose clients `gossipsa client` runs, and holds their tickets."""
+"""A cluster whose clients run the client agent, which stores their tickets."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ _LOOK_INTERVAL_NS = SECOND_NS // 4
 
 
 class TicketCluster(Cluster):
-    """Helpers live as long as their hosts, and see each connection anew.
+    """A cluster with one client agent for each client. The agent survives reconnections.
 
     Attributes:
-        helpers: by client.
+        helpers: the client agents, by client.
     """
 
     def __init__(self, *args: object, **kwargs: object) -> None:
@@ -44,8 +44,10 @@ class TicketCluster(Cluster):
         super().client_moved(client, source, destination)
 
     def answerable_since_ns(self, client: Client) -> int:
-        """A client may be asked for its ticket 20 s after the last fault, when it knocks. Until it has come
-        it asks a gateway that is dead."""
+        """Count from the client's last move too, because its earlier requests went to a dead gateway.
+
+        A ticket may be requested only at the next pinhole keepalive, up to 20 s after the last fault.
+        """
         return max(self.disturbed_ns, self._moved_ns.get(client.name, 0))
 
     def send_to_client_or_gateway(
@@ -78,13 +80,13 @@ class TicketCluster(Cluster):
     def _send(self, client: Client, datagrams: Iterable[AgentDatagram]) -> None:
         for each in datagrams:
             if each.destination.address not in self._by_ike:
-                # An answer to a knock that was damaged on its way named it.
+                # The address came from a corrupted response to a pinhole keepalive.
                 continue
             self.send_from_client(client, each.data, each.destination.address, is_ike=True)
 
 
 def connection_of(client: Client) -> Connection:
-    """As its strongSwan lists it."""
+    """Return the connection as the client's strongSwan would list it."""
     state = client.session.state
     return Connection(
         name=client.name,
@@ -95,7 +97,7 @@ def connection_of(client: Client) -> Connection:
 
 
 def channel_key_of(client: Client) -> Secret:
-    """Of the ESP SA that it sends under, as its kernel has it."""
+    """Derive the agent's channel key from the keys of the client's outbound ESP SA."""
     state = client.session.state
     child = state.children[-1]
     ike_sa = next(each for each in state.ike_sas if each.spis == child.ike_spis)

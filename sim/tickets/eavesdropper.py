@@ -1,4 +1,4 @@
-"""Somebody who hears all that clients' helpers say, and speaks to gateways in whatever name."""
+"""An attacker who records what client agents send, and sends forged datagrams to gateways."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from sim.tickets.cluster import TicketCluster
 
 
 class OverheardCluster(TicketCluster):
-    """A cluster with one.
+    """A ticket cluster with an eavesdropper.
 
     Attributes:
-        overheard: by client, what its helper said to which gateway.
-        answers: by address at which no client is, what gateways sent there.
+        overheard: by client, the cleartext messages of its agent and their destinations.
+        answers: by destination address, the cleartext messages that gateways sent.
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -26,7 +26,7 @@ class OverheardCluster(TicketCluster):
         self.answers: dict[IpAddress, list[ClearMessage]] = {}
 
     def say(self, host: Host, data: bytes, source: Endpoint) -> None:
-        """A datagram arrives at a gateway."""
+        """Deliver a datagram from any source address to a gateway."""
         host.receive_ike(data, source, Endpoint(host.ike_address, IKE_PORT))
 
     def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None:

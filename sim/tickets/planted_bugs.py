@@ -1,7 +1,4 @@
-"""Bugs in what tickets are for, each with the promise that it breaks.
-
-They are planted where no gateway has a copy of another one's clients.
-"""
+"""Planted bugs in failover by ticket. They run in meshes without replicas."""
 
 from __future__ import annotations
 
