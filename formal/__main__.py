@@ -16,11 +16,13 @@ from formal.spin import MODELS, Model, Search, SpinError, missing_programs, sear
 def main(arguments: list[str] | None = None) -> int:
     """Return 0 if every model holds, and fails when any one of its rules is disabled."""
     parser = argparse.ArgumentParser(prog="python -m formal", description=__doc__)
-    parser.add_argument("model", nargs="?", choices=[model.name for model in MODELS], help="this one alone")
     parser.add_argument(
-        "--bound", type=_bound, action="append", default=[], metavar="NAME=NUMBER", help="a larger model"
+        "model", nargs="?", choices=[model.name for model in MODELS], help="check only this model"
     )
-    parser.add_argument("--timeout", type=float, default=600.0, metavar="SECONDS", help="for one search")
+    parser.add_argument(
+        "--bound", type=_bound, action="append", default=[], metavar="NAME=NUMBER", help="override a bound"
+    )
+    parser.add_argument("--timeout", type=float, default=600.0, metavar="SECONDS", help="for each search")
     options = parser.parse_args(arguments)
     missing = missing_programs()
     if missing:

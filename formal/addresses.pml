@@ -1,20 +1,19 @@
 /* A service address among three gateways, as a model for Spin (https://spinroot.com).
  *
- * One address, one client, and a network that parts one gateway from the others, with IKE or without, and may
- * send what is for the address to any gateway that has it. Gateways lose power, and boot with the address or
- * without it; hosts refuse to take it; operators move it. When all that is over, nothing is left to do but what
- * gateways do by themselves, until they rest.
+ * There is one address and one client. The network can cut one gateway off from the mesh, with or without its IKE
+ * traffic, and may deliver packets for the address to any gateway that has it. Gateways lose power and boot with or
+ * without the address, hosts fail to add it, and operators move it. After the last fault, the gateways must settle
+ * by themselves.
  *
  *   A1  No epoch of the address has two holders.
- *   A2  Nobody takes it from a gateway whose IKE daemon answers.
- *   A3  No gateway gets an answer to what another one asked the client: charon gives the IKE_SA up for it.
- *   A4  In the end one gateway has the address, the client and its packets; and it comes to that by itself, in
- *       few moves.
+ *   A2  The address is never taken from a gateway whose IKE daemon answers.
+ *   A3  No gateway receives the client's response to another gateway's request. charon would delete the IKE_SA.
+ *   A4  Within a few takeovers, one gateway has the address, the client and its packets.
  *
- * The numbers of a key are safe whoever has the address: a holder takes its clients as any taker does, and
- * takeover.pml lets everybody win every claim.
+ * Sequence numbers are safe whichever gateway has the address: a holder takes its clients over like any standby,
+ * and takeover.pml lets every gateway win every claim.
  *
- * Each rule can be left out (-DWITHOUT_...): then Spin has to find what goes wrong (`python -m formal` does it).
+ * Each rule can be disabled with -DWITHOUT_<rule>. Spin must then find a counterexample: see `python -m formal`.
  */
 
 #define GATEWAYS 3
@@ -27,27 +26,27 @@
 #define CRASHES 1
 #endif
 #ifndef OTHERS
-#define OTHERS 1   /* of refusals, planned moves, and changes of mind of the network */
+#define OTHERS 1   /* refusals, planned moves and routing changes, in total */
 #endif
 #define ASKED_MAX 8   /* after the last fault, by all gateways */
 
-/* The steps of gossipsa/core/addresses/states.py. */
+/* The states of gossipsa/core/addresses/states.py. */
 mtype = { elsewhere, watched, asked, taking, held, leaving, yielded };
 
 typedef Gateway {
     mtype step;
     bit up;
-    bit boot;               /* an epoch that is heard of is one of a boot */
+    bit boot;               /* the instance; an advertised epoch belongs to one instance */
     bit serves;             /* its IKE daemon has the client */
-    byte counter;           /* of its epoch; the gateway is what tells equal ones apart */
-    byte promised;          /* the highest that another taker was granted */
-    byte claims[GATEWAYS];  /* epochs of others, as they said last; 0 for who does not hold it */
-    bit answered[GATEWAYS]  /* to its question */
+    byte counter;           /* of its epoch; the gateway's number breaks ties */
+    byte promised;          /* the highest counter granted to another standby */
+    byte claims[GATEWAYS];  /* the epochs that others last advertised; 0 if not holding the address */
+    bit answered[GATEWAYS]  /* which gateways have granted its claim */
 };
 
 Gateway gateway[GATEWAYS];
-byte alone;       /* the gateway that the others do not hear; NOBODY if all is well */
-bit deaf;         /* neither does IKE reach it */
+byte alone;       /* the gateway that is cut off from the mesh; NOBODY if none */
+bit deaf;         /* its IKE traffic is cut too */
 byte leads_to;    /* where the client's packets go */
 byte cuts, crashes, others, questions;
 bit healed;
@@ -63,7 +62,7 @@ inline go(g, from, to) {
 #define IS_AT_IT(g) (HAS(g) || gateway[g].step == taking)
 #define RESTS(g) (gateway[g].step == elsewhere || gateway[g].step == yielded)
 
-/* An IKE daemon answers at the address, or at the own one of who is thought to hold it. */
+/* No IKE daemon answers at the service address, or at the presumed holder's own address. */
 #ifdef WITHOUT_VETO
 #define IS_SILENT(g, r) 1
 #else
@@ -83,14 +82,14 @@ inline go(g, from, to) {
 #define IS_NEW_EPOCH(g, r) 1
 #endif
 
-/* The host has it: neighbours and routers are told. */
+/* The host has added the address, and announces it to neighbours and routers. */
 inline hold(g, r, q) {
     go(g, taking, held);
     leads_to = g;
     assert(IS_NEW_EPOCH(g, r) && IS_NEW_EPOCH(g, q))   /* A1 */
 }
 
-/* Its clients speak to another gateway from now on. */
+/* Release the address and its client to another gateway. */
 inline let_go(g) {
     go(g, held, leaving);
 #ifndef WITHOUT_LETTING_GO
@@ -115,16 +114,16 @@ inline forget(g) {
 
 #define SAID(r) (gateway[r].step == held -> 2 * gateway[r].counter + gateway[r].boot : 0)
 
-/* What another gateway says of itself, when it differs from what was heard before. */
+/* Gateway g receives a changed advertisement from r. */
 inline hear(g, r) {
     gateway[g].claims[r] = SAID(r);
     if
     :: gateway[g].claims[r] == 0 -> skip
     :: else ->
         if
-        :: IS_AT_IT(g) && !IS_ABOVE(r, g) -> skip   /* it gives it up */
+        :: IS_AT_IT(g) && !IS_ABOVE(r, g) -> skip   /* r will give the address up */
         :: STAYED_WITH(g, r) && IS_ABOVE(r, g) ->
-            gateway[g].counter = gateway[r].counter + 1;   /* taken from us, and our client has stayed */
+            gateway[g].counter = gateway[r].counter + 1;   /* r took the address, but the client stayed */
             leads_to = g
 #ifndef WITHOUT_YIELDING
         :: gateway[g].step == held && !STAYED_WITH(g, r) && IS_ABOVE(r, g) ->
@@ -156,7 +155,7 @@ inline ask(g, r, q) {
     fi
 }
 
-/* Another taker answers. Of several that ask, the one with the highest epoch gets it. */
+/* Standby r answers g's claim. Of several claims, the one with the highest epoch wins. */
 inline answer(r, g) {
     if
     :: IS_AT_IT(r) || !EPOCH_ABOVE(gateway[g].counter, g, KNOWN(r), r) ->
@@ -180,39 +179,39 @@ inline answer(r, g) {
 #define LEADS_HERE(g) (leads_to == g)
 #endif
 
-/* Everything that can happen to gateway G, whose others are R and Q. */
+/* All transitions of gateway G. R and Q are the other gateways. */
 #define GATEWAY(G, R, Q) \
     :: d_step { HEARS(G, R) && gateway[G].claims[R] != SAID(R) -> hear(G, R) } \
     :: d_step { HEARS(G, Q) && gateway[G].claims[Q] != SAID(Q) -> hear(G, Q) } \
-    /* Nobody that is alive holds it, no IKE daemon answers, and no witness hears one. */ \
+    /* Claim the address if no live gateway holds it, and no IKE daemon answers G or a witness. */ \
     :: d_step { gateway[G].up && RESTS(G) && NOBODY_ELSE(G, R) && NOBODY_ELSE(G, Q) \
         && IS_SILENT(G, R) && IS_SILENT(G, Q) && (!HEARS(G, R) || IS_SILENT(R, Q)) && (!HEARS(G, Q) || IS_SILENT(Q, R)) \
         && !(HEARS(G, R) && (IS_AT_IT(R) || gateway[R].step == asked)) \
         && !(HEARS(G, Q) && (IS_AT_IT(Q) || gateway[Q].step == asked)) -> ask(G, R, Q) } \
     :: d_step { gateway[G].step == asked && HEARS(G, R) && !gateway[G].answered[R] -> answer(R, G) } \
     :: d_step { gateway[G].step == asked && HEARS(G, Q) && !gateway[G].answered[Q] -> answer(Q, G) } \
-    /* Who does not answer is not awaited. */ \
+    /* A claim does not wait for gateways that do not answer. */ \
     :: d_step { gateway[G].step == asked && (!healed || (ALL_ANSWERED(G, R) && ALL_ANSWERED(G, Q))) -> \
         go(G, asked, taking) } \
     :: d_step { gateway[G].step == taking -> hold(G, R, Q) } \
     :: d_step { gateway[G].step == taking && others < OTHERS && !healed -> others++; go(G, taking, yielded) } \
-    /* The client is called, and answers to where its packets go. */ \
+    /* Redirect the client. Its response goes wherever the network delivers its packets. */ \
     :: d_step { gateway[G].step == held && !gateway[G].serves && LEADS_HERE(G) -> \
         assert(leads_to == G || !gateway[leads_to].serves);   /* A3 */ \
         if :: leads_to == G -> gateway[G].serves = 1 :: else fi } \
-    /* An operator moves it. */ \
+    /* An operator moves the address. */ \
     :: d_step { gateway[G].step == held && HEARS(G, R) && RESTS(R) && others < OTHERS && !healed -> \
         others++; let_go(G); \
         if :: gateway[R].step == elsewhere -> go(R, elsewhere, taking) :: else -> go(R, yielded, taking) fi; \
         gateway[R].counter = MAX(KNOWN(R), gateway[G].counter) + 1; gateway[R].claims[G] = 0 } \
     :: d_step { gateway[G].up && crashes < CRASHES && !healed -> crashes++; forget(G); gateway[G].up = 0; gateway[G].boot = 1 } \
     :: d_step { !gateway[G].up -> gateway[G].up = 1 } \
-    /* Its host gives it the address when it boots, whoever has it. */ \
+    /* The host's own configuration adds the address at boot, even if another gateway has it. */ \
     :: d_step { !gateway[G].up && G == HOME -> \
         gateway[G].up = 1; go(G, elsewhere, held); gateway[G].counter = 1; leads_to = G } \
     :: d_step { alone == NOBODY && cuts < CUTS && !healed -> cuts++; alone = G; deaf = 0 } \
     :: d_step { alone == NOBODY && cuts < CUTS && !healed -> cuts++; alone = G; deaf = 1 } \
-    /* Neighbours ask anew when nobody answers; and the network may change its mind. */ \
+    /* Neighbours resolve the address again when its holder is gone. Routing may also change at any time. */ \
     :: d_step { HAS(G) && !HAS(leads_to) -> leads_to = G } \
     :: d_step { HAS(G) && leads_to != G && others < OTHERS && !healed -> others++; leads_to = G }
 

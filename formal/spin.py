@@ -125,12 +125,12 @@ def _run(command: list[str], directory: str, timeout_s: float) -> str:
 def _read(output: str) -> Search:
     states, depth = _STATES.search(output), _DEPTH.search(output)
     if states is None or depth is None or ("Search not completed" in output and depth[2] == "0"):
-        raise SpinError(f"the search did not end: {output}")
+        raise SpinError(f"the search did not finish: {output}")
     if _CYCLE in output:
         return Search(states=int(float(states[1])), depth=int(depth[1]), violation="a run never ends")
     violation = _VIOLATION.search(output)
     if (violation is None) != (depth[2] == "0"):
-        raise SpinError(f"an error that is no assertion: {output}")
+        raise SpinError(f"Spin reported an error other than a failed assertion: {output}")
     return Search(
         states=int(float(states[1])),
         depth=int(depth[1]),

@@ -1,21 +1,21 @@
 /* Sequence numbers and takeover, as a model for Spin (https://spinroot.com).
  *
- * One client, one key, three gateways, and a network that loses, repeats and delays. Gateways are suspected at any
- * time, rightly or not; daemons die alone (the kernel goes on sending) or with their host, and come back without
- * memory. Every claim is won here: claims only make conflicts rare, so that what holds without them holds with them.
+ * There are one client, one key, three gateways, and a network that loses, duplicates and delays messages. Any
+ * gateway may be suspected at any time. gossipsa dies alone (the kernel keeps sending) or with its host, and restarts
+ * without state. Every claim succeeds: claims only make conflicts rare, so safety must not depend on them.
  *
- *   P1  No number of the key is ever sent twice, by whomever.
- *   P2  No gateway sends before the client connected to it or answered it.
+ *   P1  No sequence number of the key is sent twice, by any gateway.
+ *   P2  No gateway sends before the client has connected to it or answered it.
  *   P3  No epoch has two owners.
  *
- * The numbers: 0 is the creator's own region; block b of the shared region is number b + 1 and belongs to lane
- * b mod LANES. What gossipsa/ipsec/lanes.py and gossipsa/core/replication do with 64 lanes of 2^20 numbers is done here
- * with LANES lanes of one number, in two rounds.
+ * Number 0 stands for the region of the key's creator. Block b of the shared region is number b + 1, and belongs to
+ * lane b mod LANES. Where gossipsa/ipsec/lanes.py and gossipsa/core/replication use 64 lanes with blocks of 2^20
+ * numbers, the model uses LANES lanes with blocks of one number, in two rounds.
  *
- * A kernel that may send a number sends it at once: whatever it could do later is worse for nobody. So a kernel that
- * outlives its daemon has nothing left to send, and needs no state.
+ * A kernel sends every number as soon as it may, since sending later could violate nothing more. A kernel that
+ * outlives its daemon therefore has nothing left to send, and needs no state.
  *
- * Each rule can be left out (-DWITHOUT_...): then Spin has to find what goes wrong (`python -m formal` does it).
+ * Each rule can be disabled with -DWITHOUT_<rule>. Spin must then find a counterexample: see `python -m formal`.
  */
 
 #define GATEWAYS 3
@@ -36,31 +36,31 @@
 #endif
 #define NOBODY 3
 
-/* The states of gossipsa/core/failover/states.py. A gateway rests in four of them: kept, queued, redirecting and ours. The
- * others it passes through, or around, since nothing that the promises speak of can happen there. A planned move is a
- * takeover from an owner that lives, and that happens here at any time: its consent changes no number (rule R9). */
+/* The states of gossipsa/core/failover/states.py. A gateway rests in four of them: kept, queued, redirecting and
+ * ours. It passes through or skips the others, which do not affect the properties. A switchover is a takeover from
+ * a live owner, which the model allows at any time: the owner's consent changes no sequence number (rule R9). */
 mtype = { kept, waiting, claiming, queued, installing, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
 
 #define LANE(number) (1 << (((number) - 1) % LANES))
 
 #define IN_USE(g, lane) (gateway[g].step == ours && gateway[g].ceiling > 0 && lane == LANE(gateway[g].ceiling))
 
-/* What a daemon remembers: gone when it dies. */
+/* The state of one gossipsa instance, which is lost when it dies. */
 typedef Gateway {
     mtype step;
-    byte begins;    /* by a taker: the number at which it will begin, and its packet limit */
-    byte lanes;     /* held */
-    byte seen;      /* lanes that this boot was ever granted */
-    byte counter;   /* of the epoch known; its owner's boot is what tells equal counters apart */
+    byte begins;    /* during a takeover: the first number to send, which is also the packet limit */
+    byte lanes;     /* the lanes that it holds, as a bit set */
+    byte seen;      /* the lanes that this instance was ever granted */
+    byte counter;   /* of the newest known epoch; the owner breaks ties */
     byte holder;    /* owner of that epoch; NOBODY without a copy of the record */
     byte ceiling;   /* highest number that may have been sent, as far as known */
-    byte granted[GATEWAYS]   /* lanes given to the present boot of each other gateway: repeated, never changed */
+    byte granted[GATEWAYS]   /* lanes granted to each gateway's current instance; resent, but never changed */
 };
 
-/* A copy of the record under way. */
+/* A copy of the record in flight. */
 typedef Copy {
     bit there;
-    bit late;       /* it waits for an earlier boot */
+    bit late;       /* it is addressed to an earlier instance */
     byte to;
     byte lanes;
     byte counter;
@@ -73,13 +73,13 @@ Copy copy[SLOTS];
 bit sent[BLOCKS + 1];
 byte crashes;
 
-/* One that the table of states.py has. */
+/* A transition, which must be in the table of states.py. */
 inline go(g, from, to) {
     assert(gateway[g].step == from);
     gateway[g].step = to
 }
 
-/* The kernel sends all that it may. */
+/* The kernel sends every number up to its limit. */
 inline transmit(g, first, last) {
     assert(gateway[g].step == ours);   /* P2 */
     n = first;
@@ -101,7 +101,7 @@ inline forget(g) {
     gateway[g].holder = NOBODY;
     gateway[g].ceiling = 0;
     give_nothing(g);
-    /* What others granted was for the boot that ended. */
+    /* Grants from other gateways were for the instance that ended. */
     gateway[0].granted[g] = 0; gateway[1].granted[g] = 0; gateway[2].granted[g] = 0;
     m = 0;
     do
@@ -116,8 +116,8 @@ inline give_nothing(g) {
     gateway[g].granted[0] = 0; gateway[g].granted[1] = 0; gateway[g].granted[2] = 0
 }
 
-/* Ownership ends: SAs first, then lanes are burnt (rules R2, R5), but for those of a creator that never left its
- * own region: no number of them was used, and it may take the client back. */
+/* Give up ownership: remove the SAs, then discard the lanes (rules R2, R5). A creator that never left its own
+ * region keeps its lanes, because they are unused and it may take the client back. */
 inline yield(g) {
 #ifndef WITHOUT_BURNING
     if
@@ -140,7 +140,7 @@ inline first_number(g, above, found) {
     od
 }
 
-/* Rule R2: lanes leave our own set before they are sent, go to one boot, and are repeated but never changed. */
+/* Rule R2: the owner gives up a lane before it sends the grant. A grant is for one instance, and never changes. */
 inline grant(g, r) {
     if
     :: gateway[g].granted[r] != 0 -> skip
@@ -220,7 +220,7 @@ inline receive_copy(s, g, is_consented) {
     fi
 }
 
-/* No other gateway serves the client, or calls it, under an epoch that is just made. */
+/* For P3: another gateway serves or redirects the client under the same epoch. */
 #define OTHERS_EPOCH(g, r) (gateway[r].counter == gateway[g].counter && gateway[r].holder == gateway[g].holder \
     && (gateway[r].step == ours || gateway[r].step == redirecting))
 
@@ -234,8 +234,8 @@ inline make_epoch(g, r, q, above) {
     assert(!OTHERS_EPOCH(g, r) && !OTHERS_EPOCH(g, q))   /* P3 */
 }
 
-/* A replica claims the client, whether its owner is dead or not. One that has no number sends nothing before the
- * client has a new key: with this one it does nothing. */
+/* A replica claims the client, whether or not its owner is dead. A replica with no numbers left may send only
+ * after a rekey, so it does nothing with this key. */
 inline claim(g) {
     go(g, kept, waiting);
     go(g, waiting, claiming);
@@ -252,35 +252,35 @@ inline claim(g) {
     fi
 }
 
-/* Everything that can happen to gateway G, whose others are R and Q: each one step, so that no state between
- * is stored. */
+/* All transitions of gateway G. R and Q are the other gateways. Each transition is a d_step, so that Spin stores
+ * no intermediate states. */
 #define GATEWAY(G, R, Q) \
     :: d_step { gateway[G].step == ours -> send_copy(G, R); n = 0 } \
     :: d_step { gateway[G].step == ours -> send_copy(G, Q); n = 0 } \
-    /* The owner's numbers run out: the next lane of its own, announced with the next copy (rule R3). */ \
+    /* The owner runs out of numbers, and moves to its next lane. The next copy announces that (rule R3). */ \
     :: d_step { gateway[G].step == ours -> \
         first_number(G, gateway[G].ceiling, m); \
         if :: m != 0 -> gateway[G].ceiling = m; transmit(G, m, m) :: else fi; \
         n = 0; m = 0 } \
     :: d_step { gateway[G].step == kept && gateway[G].holder != NOBODY && gateway[G].counter < EPOCHS -> \
         claim(G); n = 0 } \
-    /* Installed and fenced, outbound blocked; then the client is told. */ \
+    /* Install the SAs with a packet limit and an outbound block, then send the redirect. */ \
     :: d_step { gateway[G].step == queued -> \
         go(G, queued, installing); \
         make_epoch(G, R, Q, gateway[G].counter); \
         go(G, installing, redirecting); \
         BEFORE_THE_ANSWER(G); n = 0 } \
-    /* The client answers the redirect, and the taker hears it. */ \
+    /* The standby receives the client's response to the redirect. */ \
     :: d_step { gateway[G].step == redirecting -> \
         go(G, redirecting, activating); \
         go(G, activating, ours); \
         gateway[G].ceiling = gateway[G].begins; \
         gateway[G].begins = 0; \
         transmit(G, gateway[G].ceiling, TAKERS_LIMIT(G)); n = 0 } \
-    /* No answer: what was installed is removed; its numbers were not used, and serve for the next try. */ \
+    /* No response: remove the SAs. Their numbers are unused, and remain available for the next attempt. */ \
     :: d_step { gateway[G].step == redirecting -> \
         go(G, redirecting, removing); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept) } \
-    /* An owner that hears its client, or whose call back it answers, asserts itself above an epoch that it heard of. */ \
+    /* An owner that hears from its client, or reclaims it, raises its epoch above a competing one. */ \
     :: d_step { gateway[G].step == ours && HIGHER(G, R) -> \
         go(G, ours, recalling); make_epoch(G, R, Q, gateway[R].counter); go(G, recalling, ours) } \
     :: d_step { gateway[G].step == ours && HIGHER(G, Q) -> \
@@ -288,7 +288,7 @@ inline claim(g) {
     /* The daemon dies, alone or with its host, and starts again (rule R0). */ \
     :: d_step { crashes < CRASHES -> crashes++; forget(G) }
 
-/* The network delivers what is in slot S, and may do so again; or it is lost. */
+/* The network delivers the copy in slot S, any number of times, or loses it. */
 #define NETWORK(S) \
     :: d_step { IS_FOR(S, 0) && NEWER(S, 0) -> receive_copy(S, 0, false); n = 0 } \
     :: d_step { IS_FOR(S, 0) && NEWER(S, 0) && gateway[0].step == ours -> receive_copy(S, 0, true); n = 0 } \

@@ -1,17 +1,17 @@
-/* A client that goes on by its ticket, as a model for Spin (https://spinroot.com).
+/* Failover by ticket, as a model for Spin (https://spinroot.com).
  *
- * One client, its helper, three gateways without copies of each other's clients, and a thief who has heard all that
- * the helper ever said, asks it for its ticket in anybody's name, and repeats what it answered. Hosts lose power,
- * gossipsa dies alone, both come back without memory.
+ * There are one client with its client agent, three gateways without replicas, and an attacker. The attacker has
+ * recorded everything that the agent sent, requests the ticket in any gateway's name, and replays the responses.
+ * Hosts lose power or gossipsa dies alone, and both restart without state.
  *
  *   T1  No gateway sends to the client under a key that the client does not have.
  *   T2  The client is not taken from a gateway whose IKE daemon serves it.
- *   T3  Nobody takes it whom its helper has not just asked to.
+ *   T3  No gateway takes the client without a recent request from its agent.
  *
- * Beyond the model: a gossipsa that dies alone within half a minute of a takeover by ticket, while a thief speaks
- * from the client's own address.
+ * Not modelled: gossipsa dies alone within 30 s of a takeover by ticket, while an attacker sends from the client's
+ * own address.
  *
- * Each rule can be left out (-DWITHOUT_...): then Spin has to find what goes wrong (`python -m formal` does it).
+ * Each rule can be disabled with -DWITHOUT_<rule>. Spin must then find a counterexample: see `python -m formal`.
  */
 
 #define GATEWAYS 3
@@ -24,20 +24,20 @@ typedef Gateway {
     bit up;         /* its IKE daemon answers */
     bit hears;      /* gossipsa runs: it answers claims */
     bit has;        /* IKE daemon and kernel have the client */
-    bit shares_key  /* of the client's CHILD_SA */
+    bit shares_key  /* it has the real key of the client's CHILD_SA */
 };
 
-/* What the helper said to a gateway, signed. */
+/* The agent's signed request to a gateway. */
 typedef Consent {
-    byte owner;     /* who wrote the ticket; NOBODY if nothing was said */
-    bit holds       /* its cookie does */
+    byte owner;     /* the gateway that issued the ticket; NOBODY without a request */
+    bit holds       /* the request's cookie is still valid */
 };
 
 Gateway gateway[GATEWAYS];
 Consent consent[GATEWAYS];
-byte at;            /* the gateway that the client obeys */
-byte ticket;        /* who wrote the one that the helper has; NOBODY without one */
-byte stolen;        /* the last one that it ever showed */
+byte at;            /* the gateway that the client sends to */
+byte ticket;        /* the issuer of the agent's ticket; NOBODY without a ticket */
+byte stolen;        /* the issuer of the last ticket that the agent presented */
 byte faults;
 byte g, o;
 
@@ -74,7 +74,7 @@ inline pick(which) {
     fi
 }
 
-/* A ticket written by `o` was brought to `g`, which takes it if no rule forbids that. */
+/* Gateway `g` receives a ticket issued by `o`, and takes the client over unless a rule forbids it. */
 inline resume(g, o) {
     if
     :: IS_VETOED(o) || IS_CLAIMED(g)
@@ -84,7 +84,7 @@ inline resume(g, o) {
         gateway[g].has = 1;
         gateway[g].shares_key = 0;
         at = g;
-        /* The helper sees that its gateway is another one. */
+        /* The agent sees the new gateway, and discards its ticket. */
         ticket = NOBODY
     fi
 }
@@ -103,9 +103,9 @@ active proctype world() {
         stolen = NOBODY
     }
     do
-    /* The helper fetches a ticket. */
+    /* The agent fetches a ticket. */
     :: atomic { IS_SERVED(at) && gateway[at].hears && gateway[at].shares_key && ticket == NOBODY -> ticket = at }
-    /* It is asked for it, by a gateway that holds its own for dead, or by the thief, and signs for that one. */
+    /* A gateway that suspects the owner, or the attacker, asks for the ticket. The agent signs a request. */
     :: atomic {
         ticket != NOBODY ->
         pick(g);
@@ -115,7 +115,7 @@ active proctype world() {
         fi;
         g = 0
     }
-    /* What it said arrives, now or again. */
+    /* The request arrives, for the first time or as a replay. */
     :: atomic {
         pick(g);
         o = consent[g].owner;
@@ -126,7 +126,7 @@ active proctype world() {
         g = 0; o = 0
     }
 #ifdef WITHOUT_SIGNATURE
-    /* The thief brings it himself, with a cookie of his own. */
+    /* The attacker presents the stolen ticket, with a cookie of the attacker's own. */
     :: atomic {
         stolen != NOBODY ->
         pick(g);
@@ -138,9 +138,9 @@ active proctype world() {
         g = 0; o = 0
     }
 #endif
-    /* Half a minute passes. */
+    /* 30 s pass, and the cookies expire. */
     :: atomic { ANY_CONSENT -> consent[0].holds = 0; consent[1].holds = 0; consent[2].holds = 0 }
-    /* The taker has the CHILD_SA rekeyed. */
+    /* The new owner rekeys the CHILD_SA. */
     :: atomic { IS_SERVED(at) && !gateway[at].shares_key -> gateway[at].shares_key = 1 }
     /* A packet for the client comes to its gateway. */
     :: atomic { IS_SERVED(at) && MAY_SEND(at) -> assert(gateway[at].shares_key) }   /* T1 */
@@ -160,7 +160,7 @@ active proctype world() {
         gateway[g].hears = 0;
         g = 0
     }
-    /* What is down comes back. */
+    /* A host or its gossipsa restarts. */
     :: atomic { pick(g); gateway[g].up = 1; gateway[g].hears = 1; g = 0 }
     od
 }

@@ -41,8 +41,8 @@ def main(arguments: list[str] | None = None) -> int:
     commands = parser.add_subparsers(dest="command")
     _add_campaign(commands.add_parser("campaign", help="many seeds of the standard campaign"))
     _add_replay(commands.add_parser("replay", help="a schedule of faults"))
-    _add_kept(commands.add_parser("kept", help="schedules that once broke a promise"))
-    _add_mutations(commands.add_parser("mutations", help="plant bugs, and see that they are found"))
+    _add_kept(commands.add_parser("kept", help="the regression schedules"))
+    _add_mutations(commands.add_parser("mutations", help="plant bugs, and check that they are found"))
     _add_speed(commands.add_parser("speed", help="how fast the simulator is"))
     for name in [*SCENARIOS, "all"]:
         summary = SCENARIOS[name].summary if name in SCENARIOS else "every scenario, one after the other"
@@ -59,25 +59,25 @@ def main(arguments: list[str] | None = None) -> int:
 
 def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seeds", type=_seeds, default=range(100), metavar="FIRST..LAST")
-    parser.add_argument("--jobs", type=int, default=1, help="processes")
-    parser.add_argument("--seconds", type=float, help="begin no more seeds after so long")
-    parser.add_argument("--shrink", type=int, default=1, help="so many failing seeds are made short")
+    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.add_argument("--seconds", type=float, help="start no new seed after this time")
+    parser.add_argument("--shrink", type=int, default=1, help="number of failing seeds to shrink")
     parser.add_argument(
         "--keep",
         type=output_directory,
         metavar="DIR",
-        help="write the shortened schedules to this directory, such as tests/sim/found; created if missing",
+        help="write the shrunk schedules to this directory, such as tests/sim/found; created if missing",
     )
     parser.add_argument(
         "--near-kept",
         action="store_true",
-        help="vary schedules that once broke a promise, rather than draw any",
+        help="vary the timing of the regression schedules instead of drawing new ones",
     )
     parser.add_argument(
-        "--service-addresses", action="store_true", help="clients connect to addresses that move with them"
+        "--service-addresses", action="store_true", help="clients connect to service addresses"
     )
     parser.add_argument(
-        "--tickets", action="store_true", help="clients hold their own state, and gateways few copies or none"
+        "--tickets", action="store_true", help="clients store tickets, and gateways keep few copies or none"
     )
     parser.add_argument(
         "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
@@ -88,13 +88,13 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
 def _add_replay(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("schedule", type=_schedule)
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--shrink", action="store_true", help="make it short first, if it fails")
+    parser.add_argument("--shrink", action="store_true", help="shrink the schedule first, if it fails")
     parser.set_defaults(run=_run_replay)
 
 
 def _add_kept(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="these schedules, not all")
-    parser.add_argument("--aim", action="store_true", help="give another seed to those that miss a mark")
+    parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="run only these schedules")
+    parser.add_argument("--aim", action="store_true", help="find new seeds for schedules that miss a mark")
     parser.add_argument(
         "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
     )
@@ -102,9 +102,9 @@ def _add_kept(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_mutations(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="these bugs, not all")
-    parser.add_argument("--jobs", type=int, default=1, help="processes")
-    parser.add_argument("--seeds", type=int, default=SEEDS_MAX, help="gives up after so many")
+    parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="plant only these bugs")
+    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.add_argument("--seeds", type=int, default=SEEDS_MAX, help="most seeds to try for each bug")
     parser.set_defaults(run=_run_mutations)
 
 
@@ -118,7 +118,7 @@ def _add_speed(parser: argparse.ArgumentParser) -> None:
 def _add_scenario(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seed", type=int, help="one run, with its timeline")
     parser.add_argument("--seeds", type=_seeds, default=range(10), metavar="FIRST..LAST", help="many runs")
-    parser.add_argument("--gateways", type=int, help="number of gateways, as the scenario has it if left out")
+    parser.add_argument("--gateways", type=int, help="number of gateways (default: the scenario's)")
     parser.add_argument("--clients", type=int, help="number of clients")
     parser.add_argument("--trace", type=output_file, help="write every event of a single run to this file")
     parser.set_defaults(run=_run_scenarios)

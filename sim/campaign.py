@@ -152,7 +152,7 @@ def campaign(
 def _explained(result: Result, schedule: Schedule, keep: Path | None) -> Iterator[str]:
     assert result.checker is not None
     schedule = shrink_seed(schedule, result.seed, result.checker)
-    yield f"\nseed {result.seed} made short:"
+    yield f"\nseed {result.seed} after shrinking:"
     yield from draw_timeline(schedule, result.seed)
     if keep is not None:
         path = keep / f"{_words(result.checker)}_{result.seed}.schedule"

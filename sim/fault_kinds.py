@@ -270,7 +270,7 @@ def returns_after_ns(schedule: Schedule) -> int:
         return 0
     text = " ".join(fault.arguments)
     if not text.isdecimal() or not _RETURN_MIN_MS <= int(text) <= _RETURN_MAX_MS:
-        raise ScheduleError(f"a return names {_RETURN_MIN_MS} to {_RETURN_MAX_MS} ms, not {text!r}")
+        raise ScheduleError(f"return takes {_RETURN_MIN_MS} to {_RETURN_MAX_MS} ms, not {text!r}")
     return int(text) * MILLISECOND_NS
 
 
@@ -290,7 +290,7 @@ def copies_beside_tickets(schedule: Schedule) -> int | None:
         return None
     text = " ".join(fault.arguments)
     if text not in _COPIES_BESIDE_TICKETS:
-        raise ScheduleError(f"tickets are beside {' or '.join(_COPIES_BESIDE_TICKETS)} copies, not {text!r}")
+        raise ScheduleError(f"tickets takes {' or '.join(_COPIES_BESIDE_TICKETS)} copies, not {text!r}")
     return int(text)
 
 

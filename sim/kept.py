@@ -115,10 +115,10 @@ def look_through(
         aimed = aim(kept) if aims and run.missed and run.violation is None else None
         if aimed is not None:
             aimed.write()
-            found += f": with seed {aimed.seed} it does not"
+            found += f": fixed with seed {aimed.seed}"
         wrong += run.violation is not None or bool(run.missed and aimed is None)
         say(f"{kept.path.stem}: {found}")
-    say(f"{len(schedules)} schedules, {wrong} of them with something wrong")
+    say(f"{len(schedules)} schedules, {wrong} failed")
     return wrong
 
 

@@ -147,7 +147,7 @@ def _put_note(tree: ast.Module, number: int, mark: str, *, is_left_out: bool) ->
             break
         body = inner
     if not is_in_function:
-        raise MarkError(f"{mark!r} is in no function: nothing runs there")
+        raise MarkError(f"{mark!r} is outside a function; move it into one")
     note = ast.parse(f"{_NOTE}({mark!r})", mode="eval").body
     noted = ast.Expr(note)
     for node in ast.walk(noted):

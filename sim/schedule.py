@@ -84,5 +84,5 @@ def _parse_fault(text: str) -> Fault:
         raise ScheduleError(f"a fault is TIME KIND ARGUMENTS +DURATION, not {text!r}")
     at_ms, lasts_ms = int(words[0]), int(lasts)
     if max(at_ms, lasts_ms) > _AT_MAX_MS:
-        raise ScheduleError(f"nothing lasts longer than an hour: {text!r}")
+        raise ScheduleError(f"times and durations are limited to one hour: {text!r}")
     return Fault(at_ms, words[1], tuple(words[2:]), lasts_ms)

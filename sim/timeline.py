@@ -10,12 +10,14 @@ from sim.observations import Observation
 from sim.schedule import Schedule
 from sim.standard import run_schedule
 
+_BARS = " .:-=+*#%@"
 LEGEND = (
-    "gateways: # up, x off, z stands still, g without gossipsa, i without IKE daemon\n"
-    "clients: which gateway serves them, - for nobody; under each, who owns it: a gateway, ! for two, - for "
-    "nobody;\n  or the step of its takeover: w waiting, c claiming, q queued, i installing, r redirecting, "
-    "a activating, y yielded, h held\n"
-    "msgs: messages between gateways, the more the higher"
+    "g1:   # up, x off, z stalled, g gossipsa is down, i the IKE daemon is down\n"
+    "c1:   the number of the gateway that serves the client, - no traffic\n"
+    "c1':  the number of its owner, ! several owners, - no owner, or the state of its takeover:\n"
+    "      w waiting, c claiming, q queued, i installing, r redirecting, a activating, x removing,\n"
+    "      y yielded, h held\n"
+    f"msgs: the rate of mesh messages, from low to high: {_BARS.strip()}"
 )
 _STEPS = {
     "waiting": "w",
@@ -29,7 +31,6 @@ _STEPS = {
     "held": "h",
 }
 _STEPS_IN_ORDER = "arxiqcwhy"
-_BARS = " .:-=+*#%@"
 _MESSAGES_A_BAR = 6
 
 

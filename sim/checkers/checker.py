@@ -9,7 +9,7 @@ from sim.observations import Observation
 from sim.virtual_clock import SECOND_NS
 
 
-class Violation(Exception):  # noqa: N818 - the word of the field
+class Violation(Exception):  # noqa: N818 - the usual term in model checking
     """A checked property does not hold.
 
     Attributes:

@@ -25,7 +25,9 @@ class ClientsAreServed(Checker):
 
     def settle(self) -> None:
         for name, since_ns in self._servable_since_ns.items():
-            raise self.violated(f"{name} waits for {(self.now_ns - since_ns) / SECOND_NS:.1f} s")
+            raise self.violated(
+                f"{name} has been without service for {(self.now_ns - since_ns) / SECOND_NS:.1f} s"
+            )
 
     def sample(self) -> None:
         bound_ns = self.patience.served_again_ns
@@ -46,6 +48,6 @@ class ClientsAreServed(Checker):
             if self.now_ns - since_ns < bound_ns:
                 continue
             raise self.violated(
-                f"{client.name} is not served for {(self.now_ns - served_ns) / SECOND_NS:.1f} s, though "
-                f"{', '.join(able)} could"
+                f"{client.name} has had no service for {(self.now_ns - served_ns) / SECOND_NS:.1f} s, though "
+                f"{', '.join(able)} could serve it"
             )

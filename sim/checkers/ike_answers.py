@@ -42,13 +42,13 @@ class QuestionsAreAnswered(Checker):
                 self._elsewhere_ns[client.name] = self.now_ns
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=_SENDINGS_MAX):
-                    raise self.violated(f"{name} asks in vain")
+                    raise self.violated(f"an IKE request from {name} stays unanswered")
 
     def settle(self) -> None:
         for client in self.cluster.clients.values():
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=1):
-                    raise self.violated(f"{name} has no answer yet")
+                    raise self.violated(f"an IKE request from {name} is not answered yet")
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """Return whether a request went to the right place over `sendings` times since the last fault."""
@@ -76,4 +76,4 @@ class QuestionsAreAnswered(Checker):
         ):
             return
         yield client.name, client.session
-        yield f"{own.name}, of {client.name},", known.session
+        yield f"{own.name} to {client.name}", known.session

@@ -109,11 +109,11 @@ class MemoryIsBounded(Checker):
     def _check(self) -> None:
         for host in self.cluster.hosts.values():
             if host.backlog > ARRIVALS_MAX:
-                raise self.violated(f"{host.backlog} arrivals wait at {host.name}")
+                raise self.violated(f"{host.backlog} packets are queued at {host.name}")
             if host.process is None:
                 continue
             if host.process.backlog > 2 * INPUTS_MAX:
-                raise self.violated(f"{host.process.backlog} inputs wait at {host.name}")
+                raise self.violated(f"{host.process.backlog} inputs are queued at {host.name}")
             for name, entries in sizes(host.process.core):
                 if entries > _BOUNDS.get(name, self._entries_max):
                     raise self.violated(f"{name} of {host.name} has {entries} entries")

@@ -200,7 +200,7 @@ class MovedOncePerFailure(Checker):
                 reason_ns is not None and self.now_ns - reason_ns <= aftermath_ns for reason_ns in reasons_ns
             ):
                 raise self.violated(
-                    f"{observation.client} was moved on from {source} to {observation.destination}"
+                    f"{observation.client} was moved again, from {source} to {observation.destination}"
                 )
 
     def _is_held_back_since(self, moved_ns: int) -> bool:

@@ -108,7 +108,7 @@ class RecordsSurvive(Checker):
                 and not self.cluster.stands_still_with(client)
             ):
                 raise self.violated(
-                    f"nobody has the record of {client}, though {', '.join(living)} did not die since"
+                    f"the record of {client} is lost, though {', '.join(living)} kept running"
                 )
 
     def _note(

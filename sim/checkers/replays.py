@@ -144,5 +144,5 @@ class CorruptionIsRefused(Checker):
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, EspAccepted) and observation.packet in self.cluster.network.corrupted:
             raise self.violated(
-                f"{observation.gateway} accepted a packet of {observation.client} that was changed on its way"
+                f"{observation.gateway} accepted a packet of {observation.client} modified in transit"
             )

@@ -69,7 +69,7 @@ class VectorsAreUsedOnce(Checker):
             (observation.key, observation.iv), (observation.digest, observation.gateway)
         )
         if digest != observation.digest:
-            raise self.violated(f"{observation.gateway} sealed with an IV that {gateway} used before")
+            raise self.violated(f"{observation.gateway} encrypted with an IV that {gateway} used before")
 
 
 class NoSendingBeforeAnswer(Checker):
@@ -90,7 +90,7 @@ class NoSendingBeforeAnswer(Checker):
             client = self.cluster.clients[observation.client]
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
             if observation.gateway not in known:
-                raise self.violated(f"{observation.gateway} sent ESP to {observation.client} unasked")
+                raise self.violated(f"{observation.gateway} sent ESP to {observation.client} too early")
 
     def _known(self, client: str, gateway: str) -> set[str]:
         return self._answered.setdefault(client, {gateway})

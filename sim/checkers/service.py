@@ -48,7 +48,7 @@ class OutagesAreShort(Checker):
             since_ns = self._servable_since_ns.setdefault(client.name, self.now_ns - SECOND_NS)
             if self.now_ns - since_ns > _OUTAGE_MAX_NS:
                 raise self.violated(
-                    f"{client.name} was served, and is not for {(self.now_ns - served_ns) / SECOND_NS:.1f} s"
+                    f"{client.name} lost service again for {(self.now_ns - served_ns) / SECOND_NS:.1f} s"
                 )
 
 

@@ -15,4 +15,4 @@ class AddressesAreHeldOnce(RestChecker):
     def check(self) -> None:
         for address, holders in self.cluster.address_holders().items():
             if len(holders) != 1:
-                raise self.violated(f"{' and '.join(holders) or 'nobody'} has {address}")
+                raise self.violated(f"{' and '.join(holders) or 'no gateway'} has {address}")

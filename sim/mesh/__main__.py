@@ -27,7 +27,7 @@ def _sizes(text: str) -> tuple[int, ...]:
     try:
         return tuple(int(number) for number in text.split(","))
     except ValueError:
-        raise argparse.ArgumentTypeError("sizes are numbers with commas between them") from None
+        raise argparse.ArgumentTypeError("sizes must be comma-separated numbers") from None
 
 
 if __name__ == "__main__":

@@ -51,7 +51,7 @@ def _run(members: int, *, seed: int, loss: float) -> tuple[int, int, int]:
     network.forget()
     healed_ns = network.run(_PATIENCE_NS, until=lambda: network.live_pairs == members * (members - 1))
     if max(detected_ns, healed_ns) >= _PATIENCE_NS:
-        raise RuntimeError(f"{members} members were not whole again within 30 s")
+        raise RuntimeError(f"{members} members did not recover from a partition within 30 s")
     return detected_ns, healed_ns, sum(host.sent.payload_bytes for host in network.hosts.values())
 
 
@@ -59,7 +59,7 @@ def table(*, sizes: Sequence[int] = SIZES, seeds: Sequence[int] = range(3)) -> T
     """Tabulate the results, with ratios to the smallest mesh."""
     found = [measure(members, seeds=seeds) for members in sizes]
     return table_of(
-        f"Half and half cut apart: seconds, median (least to most) of {len(seeds)} simulated runs",
+        f"Partition into halves: seconds, median (least to most) of {len(seeds)} simulated runs",
         ("members", "all detected", "all healed", f"healed of N = {sizes[0]}", "kB sent by each"),
         [
             (

@@ -217,7 +217,7 @@ def table(
             )
         )
     return table_of(
-        f"Some of {members} members starved of CPU: healthy members taken for dead, as shares of SWIM's",
+        f"Some of {members} members starved of CPU: healthy members declared dead, relative to SWIM",
         ("", "false positives", "at healthy members", "packets", "bytes"),
         rows,
     )

@@ -129,14 +129,14 @@ _PUT = RecordStore.put
 MUTATIONS = (
     Mutation(
         name="numbers_from_zero",
-        summary="a taker installs SAs with their numbers at zero",
+        summary="a new owner installs SAs with sequence numbers at zero",
         where="kill",
         checker="NumbersAreUsedOnce",
         plant=lambda: planted(make_driver=drivers.FromZero),
     ),
     Mutation(
         name="no_fence",
-        summary="a taker sets no packet limit",
+        summary="a new owner sets no packet limit",
         where="busy_kill",
         checker="NumbersAreUsedOnce",
         plant=lambda: planted(make_driver=drivers.NoFence),
@@ -152,7 +152,7 @@ MUTATIONS = (
     ),
     Mutation(
         name="all_lanes_taken",
-        summary="a replica takes a grant of some lanes for one of all",
+        summary="a replica treats a grant of some lanes as a grant of all",
         where="torn",
         checker="NumbersAreUsedOnce",
         plant=lambda: patched(LaneBook, "accept", _accept_all),
@@ -160,14 +160,14 @@ MUTATIONS = (
     ),
     Mutation(
         name="iv_repeated",
-        summary="redirects are sealed with one IV",
+        summary="all redirects use one IV",
         where="partition_and_heal",
         checker="VectorsAreUsedOnce",
         plant=lambda: patched(redirect, "seal_message", _seal_with_zeros),
     ),
     Mutation(
         name="no_block",
-        summary="a taker blocks nothing while the client has not answered",
+        summary="a standby does not block outbound traffic until the client answers",
         where=_KILL_UNHEARD,
         checker="NoSendingBeforeAnswer",
         plant=lambda: planted(make_driver=drivers.NoBlock),
@@ -195,49 +195,49 @@ MUTATIONS = (
     ),
     Mutation(
         name="answer_not_awaited",
-        summary="a taker activates a client as soon as it has sent the redirect",
+        summary="a standby activates a client as soon as it has sent the redirect",
         where=_KILL_UNHEARD,
         checker="NoSendingBeforeAnswer",
         plant=lambda: patched(Takeovers, "_send_redirect", _redirect_and_take),
     ),
     Mutation(
         name="client_without_window",
-        summary="a client's kernel takes a packet as often as it comes",
+        summary="a client's kernel has no replay check",
         where="lossy_kill",
         checker="NoDoubleDelivery",
         plant=lambda: planted(make_client=drivers.WithoutWindow),
     ),
     Mutation(
         name="no_window_at_taker",
-        summary="a taker installs inbound SAs as if nothing had arrived yet",
+        summary="a new owner installs inbound SAs with an empty replay window",
         where=_KILL_AND_REPLAY,
         checker="NoReplayBeyondBound",
         plant=lambda: planted(make_driver=drivers.NoWindow),
     ),
     Mutation(
         name="counters_not_noted",
-        summary="owners never take note of sequence numbers",
+        summary="owners never replicate sequence numbers",
         where=_KILL_AND_REPLAY,
         checker="NoReplayBeyondBound",
         plant=lambda: patched(Replicator, "update_counters", lambda *_: None),
     ),
     Mutation(
         name="forgeries_accepted",
-        summary="a gateway's kernel passes on what does not authenticate",
+        summary="a gateway's kernel accepts packets that fail authentication",
         where="g3 c3; 0 weather corrupt=5 +6000",
         checker="CorruptionIsRefused",
         plant=_receives_what_was_changed,
     ),
     Mutation(
         name="veto_ignored",
-        summary="nobody asks the IKE daemon of a gateway whose gossipsa died",
+        summary="standbys send no liveness probe",
         where="gossipsa_killed",
         checker="BystandersStay",
         plant=lambda: planted(make_driver=drivers.NoQuestions),
     ),
     Mutation(
         name="every_replica_takes",
-        summary="takers ask nobody, wait for nobody, and go on though another gateway owns the client",
+        summary="standbys ignore claims, their priority and other owners",
         where="kill",
         checker="MovedOncePerFailure",
         plant=lambda: both(
@@ -250,14 +250,14 @@ MUTATIONS = (
     ),
     Mutation(
         name="taken_client_deleted",
-        summary="a taker ends the IKE_SA of a client that it has taken over",
+        summary="a new owner deletes the IKE_SA of a client that it has taken over",
         where="kill",
         checker="NoDismissal",
         plant=lambda: planted(make_driver=drivers.Rude),
     ),
     Mutation(
         name="message_ids_used_twice",
-        summary="an owner calls a client back under message IDs that its IKE daemon uses next",
+        summary="a reclaim uses the message IDs that the IKE daemon uses next",
         where=_DRAIN_UNHEARD,
         checker="NoDismissal",
         plant=lambda: both(
@@ -267,14 +267,14 @@ MUTATIONS = (
     ),
     Mutation(
         name="no_redirect",
-        summary="a taker never speaks to the client",
+        summary="a standby sends no redirect",
         where="kill",
         checker="ClientsAreServed",
         plant=lambda: planted(make_driver=drivers.Speechless),
     ),
     Mutation(
         name="clients_ahead_ignored",
-        summary="nobody tells a taker's IKE daemon which request a client sends next",
+        summary="a new owner's IKE daemon is not given the client's next message ID",
         where=_CRASH_UNCOPIED,
         checker="QuestionsAreAnswered",
         plant=lambda: patched(MessageIdSync, "hear", lambda *_, **__: None),
@@ -282,7 +282,7 @@ MUTATIONS = (
     ),
     Mutation(
         name="keys_kept",
-        summary="a taker asks for no new keys",
+        summary="a new owner requests no rekey",
         where="g3 c2; 500 crash g1 +9000",
         checker="KeysAreReplaced",
         plant=lambda: patched(PacedRekeys, "schedule", lambda *_, **__: None),
@@ -296,7 +296,7 @@ MUTATIONS = (
     ),
     Mutation(
         name="never_yields",
-        summary="an owner that learns of a higher epoch waits for the client's word for ever",
+        summary="an owner that learns of a higher epoch waits forever for the client to decide",
         where="stalled_host",
         checker="SingleOwner",
         plant=lambda: both(
@@ -306,7 +306,7 @@ MUTATIONS = (
     ),
     Mutation(
         name="peers_forgotten",
-        summary="nobody sees that the client of a record is served here on another connection",
+        summary="a standby overlooks that it serves the same peer on another connection",
         where=_LEAVE_AND_DIE,
         checker="OutagesAreShort",
         plant=lambda: both(
@@ -320,14 +320,14 @@ MUTATIONS = (
     ),
     Mutation(
         name="policies_taken_along",
-        summary="whoever removes an old connection deletes the policies of the living one",
+        summary="removing an old connection deletes the policies of the live one",
         where=_CONNECT_TO_TAKER,
         checker="NothingLeavesUnsealed",
         plant=lambda: planted(make_driver=drivers.Careless),
     ),
     Mutation(
         name="silent_clients_forgotten",
-        summary="of two owners the higher epoch stays, whomever the client obeyed last, and calls nobody",
+        summary="the higher epoch wins without a redirect, whichever owner the client confirmed last",
         where="torn_in_silence",
         checker="OutagesAreShort",
         plant=lambda: both(
@@ -359,7 +359,7 @@ MUTATIONS = (
     ),
     Mutation(
         name="stale_copies",
-        summary="owners take an acknowledgement of any version for one of the latest",
+        summary="owners treat an acknowledgement of any version as one of the latest",
         where="g3 c2; 0 cutoff g2 stream +1500; 300 rekey c1 esp; 600 rekey c2 esp",
         checker="Convergence",
         plant=lambda: patched(Replicator, "hear_acknowledgement", _any_acknowledgement_will_do),
@@ -387,14 +387,14 @@ MUTATIONS = (
     ),
     Mutation(
         name="nothing_replicated",
-        summary="nothing is ever sent over streams",
+        summary="nothing is ever sent over TCP",
         where="g3 c2; 0 cutoff g1 mesh +1000",
         checker="Convergence",
         plant=lambda: planted(make_driver=drivers.Mute),
     ),
     Mutation(
         name="inputs_remembered",
-        summary="the core keeps every input for ever",
+        summary="the core keeps every input forever",
         where="kill",
         checker="MemoryIsBounded",
         plant=lambda: planted(make_core=_Leaking),

@@ -27,7 +27,7 @@ def print_table(names: Sequence[str], *, jobs: int, seeds_max: int, say: Callabl
         mutation = _BY_NAME[name]
         as_expected = finding.checker == mutation.checker
         missed += not as_expected
-        found = finding.checker or "NOBODY"
+        found = finding.checker or "NOT FOUND"
         say(
             f"{name:<28} {found:<22} {finding.seeds:>5}  {mutation.summary}"
             + ("" if as_expected else f" (expected: {mutation.checker}; {finding.violation})")

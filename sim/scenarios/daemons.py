@@ -54,21 +54,21 @@ def _ike_daemon_killed(stage: Stage) -> None:
 
 GOSSIPSA_KILLED = Scenario(
     name="gossipsa_killed",
-    summary="gossipsa dies alone and is started again: nobody moves",
+    summary="only gossipsa dies, and restarts: no client moves",
     script=_gossipsa_killed,
     duration_s=42,
 )
 
 GOSSIPSA_STALLED = Scenario(
     name="gossipsa_stalled",
-    summary="gossipsa gets no time for up to four seconds: nobody moves",
+    summary="gossipsa stalls for up to four seconds: no client moves",
     script=_gossipsa_stalled,
     duration_s=38,
 )
 
 GOSSIPSA_LEFT = Scenario(
     name="gossipsa_left",
-    summary="gossipsa is stopped in good order and stays away for longer than copies are held: nobody moves",
+    summary="gossipsa is stopped cleanly until the copies of its records expire: no client moves",
     script=_gossipsa_left,
     duration_s=36,
     cluster=ClusterSettings(takeover=TakeoverSettings(hold_ns=2 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS)),
@@ -76,14 +76,14 @@ GOSSIPSA_LEFT = Scenario(
 
 MESH_FILTERED = Scenario(
     name="mesh_filtered",
-    summary="a firewall drops the mesh's port at one gateway: nobody moves",
+    summary="a firewall drops the mesh port at one gateway: no client moves",
     script=_mesh_filtered,
     duration_s=28,
 )
 
 IKE_DAEMON_KILLED = Scenario(
     name="ike_daemon_killed",
-    summary="the IKE daemon dies alone and is started again: nobody moves, everybody stays served",
+    summary="only the IKE daemon dies, and restarts: no client moves or loses traffic",
     script=_ike_daemon_killed,
     duration_s=24,
 )

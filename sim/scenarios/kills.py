@@ -75,7 +75,7 @@ def _reconnect(stage: Stage) -> None:
 
 KILL = Scenario(
     name="kill",
-    summary="one host loses power, and comes back empty",
+    summary="one host loses power, and reboots without state",
     script=_kill,
     duration_s=26,
     patience=Patience(served_again_ns=2 * SECOND_NS),
@@ -89,7 +89,7 @@ def _lossy_kill(stage: Stage) -> None:
 
 LOSSY_KILL = Scenario(
     name="lossy_kill",
-    summary="one host loses power while the network loses, doubles and delays packets; clients rekey",
+    summary="one host loses power while packets are lost, duplicated and delayed, and clients rekey",
     script=_lossy_kill,
     duration_s=44,
     cluster=ClusterSettings(weather=_BAD_WEATHER, rekey_interval_ns=5 * SECOND_NS),
@@ -114,7 +114,7 @@ ROLLING_RESTART = Scenario(
 
 RECONNECT = Scenario(
     name="reconnect",
-    summary="a host dies, and a client that could not be told connects anew",
+    summary="a host dies, and a client that could not be redirected reconnects",
     script=_reconnect,
     duration_s=54,
     patience=Patience(served_again_ns=6 * SECOND_NS, settled_ns=10 * SECOND_NS),

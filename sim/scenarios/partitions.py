@@ -88,7 +88,7 @@ PARTITION_AND_HEAL = Scenario(
 
 ONE_WAY = Scenario(
     name="one_way",
-    summary="a gateway is not heard by the others, or hears none of them",
+    summary="traffic between a gateway and the others is cut in one direction",
     script=_one_way,
     duration_s=34,
     patience=Patience(served_again_ns=8 * SECOND_NS, settled_ns=12 * SECOND_NS),
@@ -96,7 +96,7 @@ ONE_WAY = Scenario(
 
 CUT_OFF = Scenario(
     name="cut_off",
-    summary="a gateway is cut off from the mesh, clients reach everybody",
+    summary="a gateway is cut off from the mesh, while clients reach all gateways",
     script=_cut_off,
     duration_s=40,
     patience=Patience(served_again_ns=8 * SECOND_NS, settled_ns=12 * SECOND_NS),
@@ -104,7 +104,7 @@ CUT_OFF = Scenario(
 
 STALLED_HOST = Scenario(
     name="stalled_host",
-    summary="a host stands still for a while and goes on",
+    summary="a host stalls and resumes",
     script=_stalled_host,
     duration_s=30,
     patience=Patience(served_again_ns=4 * SECOND_NS, settled_ns=12 * SECOND_NS),
@@ -121,7 +121,7 @@ TORN = Scenario(
 
 TORN_IN_SILENCE = Scenario(
     name="torn_in_silence",
-    summary="the same with clients that say something every four seconds",
+    summary="like torn, with clients that send only every four seconds",
     script=_torn,
     duration_s=62,
     cluster=ClusterSettings(

@@ -115,7 +115,7 @@ def _return(stage: Stage) -> None:
 
 DRAIN = Scenario(
     name="drain",
-    summary="a gateway is emptied by plan while clients talk and rekey, then powered off",
+    summary="a gateway is drained while clients send and rekey, then powered off",
     script=_drain,
     duration_s=28,
     cluster=ClusterSettings(clients=16, rekey_interval_ns=7 * SECOND_NS),
@@ -124,7 +124,7 @@ DRAIN = Scenario(
 
 UNDRAIN = Scenario(
     name="undrain",
-    summary="emptying a gateway is called off in the middle, begun again, and undone",
+    summary="a drain is cancelled in the middle, started again, and ended",
     script=_undrain,
     duration_s=30,
     cluster=_MANY,
@@ -133,7 +133,7 @@ UNDRAIN = Scenario(
 
 DRAIN_TARGET_DIES = Scenario(
     name="drain_target_dies",
-    summary="a gateway that takes clients of one that is being emptied dies meanwhile",
+    summary="a gateway dies while it receives the clients of a drain",
     script=_target_dies,
     duration_s=36,
     cluster=_MANY,
@@ -142,7 +142,7 @@ DRAIN_TARGET_DIES = Scenario(
 
 DRAIN_OWNER_DIES = Scenario(
     name="drain_owner_dies",
-    summary="a gateway dies while it is being emptied",
+    summary="a gateway dies while it is being drained",
     script=_owner_dies,
     duration_s=32,
     cluster=_MANY,
@@ -151,7 +151,7 @@ DRAIN_OWNER_DIES = Scenario(
 
 DRAIN_OWNER_RESTARTS = Scenario(
     name="drain_owner_restarts",
-    summary="the gossipsa of a gateway that is being emptied dies and is started again",
+    summary="gossipsa dies and restarts on a gateway that is being drained",
     script=_owner_restarts,
     duration_s=30,
     cluster=_MANY,
@@ -160,7 +160,7 @@ DRAIN_OWNER_RESTARTS = Scenario(
 
 LOSSY_DRAIN = Scenario(
     name="lossy_drain",
-    summary="a gateway is emptied while the network loses, doubles and delays packets",
+    summary="a gateway is drained while packets are lost, duplicated and delayed",
     script=_lossy,
     duration_s=40,
     cluster=ClusterSettings(
@@ -173,7 +173,7 @@ LOSSY_DRAIN = Scenario(
 
 DRAIN_CUT_OFF = Scenario(
     name="drain_cut_off",
-    summary="a gateway that is being emptied loses the mesh meanwhile; clients hear both sides",
+    summary="a draining gateway is cut off from the mesh, while clients reach both sides",
     script=_cut,
     duration_s=34,
     cluster=_MANY,
@@ -182,7 +182,7 @@ DRAIN_CUT_OFF = Scenario(
 
 DRAIN_UNREACHABLE = Scenario(
     name="drain_unreachable",
-    summary="the clients of a gateway that is being emptied do not reach the others: they move later",
+    summary="a draining gateway's clients cannot reach the other gateways, and move later",
     script=_unreachable,
     duration_s=60,
     cluster=_MANY,
@@ -191,7 +191,7 @@ DRAIN_UNREACHABLE = Scenario(
 
 IKE_DAEMON_MISSING = Scenario(
     name="ike_daemon_missing",
-    summary="an IKE daemon dies and stays away: clients leave the gateway by plan, served by its kernel",
+    summary="an IKE daemon stays down: the kernel serves its clients until they are switched over",
     script=_ike_daemon_missing,
     duration_s=24,
     cluster=ClusterSettings(
@@ -208,7 +208,7 @@ IKE_DAEMON_MISSING = Scenario(
 
 RETURN = Scenario(
     name="return",
-    summary="a gateway dies and comes back, and gets its clients back, one by one",
+    summary="a gateway dies, reboots, and gets its clients back by failback",
     script=_return,
     duration_s=30,
     cluster=ClusterSettings(

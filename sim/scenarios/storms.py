@@ -128,7 +128,7 @@ def _busy_kill(stage: Stage) -> None:
 
 STORM = Scenario(
     name="storm",
-    summary="forty seconds of random faults, then all is healed",
+    summary="forty seconds of random faults, then everything is repaired",
     script=_storm,
     duration_s=_STORM_S + 40,
     cluster=ClusterSettings(gateways=5, clients=8, rekey_interval_ns=7 * SECOND_NS),

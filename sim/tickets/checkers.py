@@ -43,7 +43,7 @@ class KeysAreReplacedFirst(Checker):
             return
         kernel = self.cluster.hosts[observation.gateway].kernel
         if any(sa.id.spi in spis and kernel.key_name(sa.id) == observation.key for sa in kernel.sas()):
-            raise self.violated(f"{observation.gateway} sent to {observation.client} under a key of its own")
+            raise self.violated(f"{observation.gateway} sent to {observation.client} under a placeholder key")
 
 
 def watch_keys(cluster: Cluster) -> KeysAreReplacedFirst:
@@ -63,4 +63,4 @@ class TicketsCarry(Checker):
         for name, client in self.cluster.clients.items():
             gateway = self.cluster.gateway_of(client)
             if not gateway.is_up:
-                raise self.violated(f"{name} speaks to {gateway.name} still, which is dead")
+                raise self.violated(f"{name} still sends to {gateway.name}, which is dead")

@@ -29,7 +29,7 @@ class Hasty(NoFence):
 PLANTED_BUGS = (
     Mutation(
         name="tickets_unasked",
-        summary="nobody asks the clients of a dead gateway for their tickets",
+        summary="standbys never ask a dead gateway's clients for their tickets",
         where="g3 c3; 0 tickets 0; 0 crash g1 +16000",
         checker="TicketsCarry",
         plant=lambda: both(
@@ -38,14 +38,14 @@ PLANTED_BUGS = (
     ),
     Mutation(
         name="stand_in_keys_used",
-        summary="a taker sends under the keys that stand in for those of a ticket",
+        summary="a new owner sends with the placeholder keys of a ticket",
         where="g3 c12; 0 tickets 0; 0 crash g1 +9000; 0 weather late=100 late_ms=200 +4000",
         checker="KeysAreReplacedFirst",
         plant=lambda: planted(make_driver=Hasty),
     ),
     Mutation(
         name="tickets_without_veto",
-        summary="who brings a ticket is taken over though the IKE daemon of its gateway lives",
+        summary="a client with a ticket is taken over although its gateway's IKE daemon answers",
         where="g3 c3; 0 tickets 0; 0 kill g1 +9000",
         checker="BystandersStay",
         plant=lambda: patched(
@@ -56,14 +56,14 @@ PLANTED_BUGS = (
     ),
     Mutation(
         name="brought_records_stay",
-        summary="the record of a ticket is kept though the client's gateway lives",
+        summary="a ticket's record is kept although the client's gateway is alive",
         where="g3 c3; 0 tickets 0; 0 stall g1 +6000",
         checker="KeyHoldersAreFew",
         plant=lambda: patched(BroughtTickets, "forget_superfluous", lambda *_, **__: None),
     ),
     Mutation(
         name="found_clients_untold",
-        summary="nobody hears which clients a gateway found with its IKE daemon, and had no record of",
+        summary="clients that a gateway finds in its IKE daemon without a record are not compared",
         where="g3 c2; 0 tickets 0; 0 suspend g1 +6000; 1500 kill g2 +1000; 1500 kill g3 +1000",
         checker="SingleOwner",
         plant=lambda: patched(Newcomers, "_compare", lambda *_: None),
