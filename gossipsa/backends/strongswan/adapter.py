@@ -176,7 +176,8 @@ class Charon:
     def local_addresses(self) -> tuple[IpAddress, ...]:
         """Return the literal local addresses of charon's IKEv2 connections.
 
-        The result is empty while charon is down. A `MeansChanged` event signals that it may have changed.
+        The result is empty while charon is down. A `CapabilitiesChanged` event signals that it may have
+        changed.
         """
         connections = self._follower.session.connections if self._follower.is_up else None
         return tuple(

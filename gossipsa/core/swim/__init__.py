@@ -7,7 +7,7 @@ docs/internals/membership.md has an overview and maps memberlist's names to thes
 - State: `node` (connects the components), `member` (the member table), `coordinates`.
 - Failure detection: `failure_detection`, `probe`, `targets`, `suspicion`, `reachability`.
 - Updates: `claims` (validation), `refutation`, `dissemination` (gossip), `anti_entropy`.
-- Joining and healing partitions: `reunion`. Rate limits: `allowance`.
+- Joining and healing partitions: `reconnect`. Rate limits: `token_bucket`.
 
 An instance is one run of a daemon; its ID is called `boot`. A claim is an `Update` about a member. An
 accusation is an update of state SUSPECT, or of state FAILED (a verdict). It carries testimonies, each signed

@@ -6,8 +6,8 @@ events and the packets to send.
 `failure_detection` leads from an unanswered probe to a dead member. A suspect refutes by raising its
 incarnation (`refutation`). Updates are piggybacked on every packet and gossiped in extra packets
 (`dissemination`), and missed ones are recovered by comparing fingerprints (`anti_entropy`). Failed members
-are pinged for as long as they stay in the table, which heals partitions (`reunion`). Signatures limit what a
-malicious member can do (`claims`).
+are pinged for as long as they stay in the table, which heals partitions (`reconnect`). Signatures limit what
+a malicious member can do (`claims`).
 """
 
 from __future__ import annotations
