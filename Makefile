@@ -4,7 +4,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 
-.PHONY: demo playground test lab endurance browser bench deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check test test-all pins lab endurance browser bench deb lint reference sim campaign fuzz model clean
 
 demo: $(STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
@@ -14,8 +14,16 @@ demo: $(STAMP)
 playground: $(STAMP)
 	$(BIN)/python -m examples.playground
 
+# About a minute.
+check: lint
+	$(BIN)/pytest -q -m 'quick and not (slow or long)' -n auto --dist worksteal
+
 test: $(STAMP)
 	tests/run
+
+# Adds the slow tests. With root, `.ci/run` adds the lab too.
+test-all: $(STAMP)
+	GOSSIPSA_SLOW=1 tests/run
 
 # Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system.
 lab: $(STAMP)
@@ -65,7 +73,13 @@ reference: $(STAMP)
 clean:
 	rm -rf $(VENV) out build *.egg-info
 
-$(STAMP): pyproject.toml
+# Upgrade the pinned versions.
+pins:
+	$(PYTHON) -m venv --clear out/pins
+	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
+	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } >constraints.txt
+
+$(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
-	$(BIN)/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev,demo]'
 	touch $@

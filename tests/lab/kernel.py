@@ -301,6 +301,9 @@ def _run_bounded(command: Sequence[str], *, boot: Path, timeout_s: float, show: 
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
+        # Linux shares the processor between sessions first, and a new session does not inherit our niceness.
+        with contextlib.suppress(OSError):
+            Path(f"/proc/{process.pid}/autogroup").write_text(str(os.nice(0)))
         try:
             while process.poll() is None and time.monotonic() < ends_at:
                 with contextlib.suppress(subprocess.TimeoutExpired):

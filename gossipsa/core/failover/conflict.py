@@ -45,15 +45,15 @@ PATIENCE_NS = 3_000 * _MS
 
 
 class ResolvedOwner(Enum):
-    """The outcome of `resolve_owner`. In the values, "it" is the client and "they" are the rival."""
+    """The outcome of `resolve_owner`."""
 
-    TARGETS = "we have offered it to them"
-    OURS = "it obeyed us last"
-    THEIRS = "it obeyed them last"
-    BOTH = "both gateways go on hearing it: its peer has two connections"
-    CONTESTED = "we hear it, or have yet to see whether we do"
-    UNHEARD = "we do not hear it"
-    CONNECTED_TWICE = "we do not hear it on this connection, and they may not on theirs"
+    TARGETS = "the rival is the target of this gateway's switchover"
+    OURS = "the client confirmed this gateway's redirect last"
+    THEIRS = "the client confirmed the rival's redirect last"
+    BOTH = "the client has two connections, and both carry traffic"
+    CONTESTED = "the client's traffic arrives here, or that has yet to be checked"
+    UNHEARD = "no traffic of the client arrives here"
+    CONNECTED_TWICE = "the client has two connections; this one is silent, and the rival's may be too"
 
 
 def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> ResolvedOwner:

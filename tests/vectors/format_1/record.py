@@ -19,9 +19,9 @@ from pathlib import Path
 sys.path.insert(0, "")
 
 from gossipsa.cli import main
-from gossipsa.daemon.state_files import write_called_owners, write_drained, write_members, write_trust_list
-from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
 from gossipsa.key_files import read_trust_list
+from gossipsa.state_files import write_called_owners, write_drained, write_members, write_trust_list
 from gossipsa.wire.codec import encode
 
 _DAYS = "36500"
@@ -56,7 +56,7 @@ def _record(directory: Path) -> None:
     write_trust_list(state, encode(read_trust_list(Path(trust))))
     endpoints = (Endpoint(ip_address("192.0.2.1"), 7946), Endpoint(ip_address("2001:db8::1"), 7946))
     write_members(state, endpoints)
-    write_called_owners(state, (GatewayInstance(GatewayName("rome 2"), BootId(bytes(range(16)))),))
+    write_called_owners(state, (Holder(GatewayName("rome 2"), BootId(bytes(range(16)))),))
     write_drained(state, draining=True)
 
 
