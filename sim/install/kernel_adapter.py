@@ -8,6 +8,7 @@ from typing import NoReturn, TypeVar
 
 from gossipsa.backends.kernel.backend import (
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     KernelSa,
@@ -78,6 +79,10 @@ class SimulatedKernelAdapter:
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._change(Operation.UNBLOCK_OUTBOUND, self._kernel.unblock_outbound, blocks)
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        await self._begin("list blocks")
+        return self._kernel.blocked_traffic()
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         delete = self._kernel.delete_outbound_policies

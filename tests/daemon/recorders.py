@@ -21,6 +21,7 @@ from gossipsa.backends.install.client_parts import inbound_id, outbound_id
 from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import (
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     IkeDatagram,
@@ -162,6 +163,10 @@ class RecordingKernel:
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._record("unblock", self.sad.unblock_outbound, blocks)  # type: ignore[no-any-return]
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        await trio.lowlevel.checkpoint()
+        return self.sad.blocked_traffic()
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._record("delete_policies", self.sad.delete_outbound_policies, destinations)  # type: ignore[no-any-return]

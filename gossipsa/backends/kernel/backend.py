@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ipsec.security_association import IpsecMode
@@ -121,6 +122,9 @@ class OutboundBlock(msgspec.Struct, frozen=True):
     """Empty means any source."""
 
 
+BlockedTraffic = frozenset[tuple[Prefix, Prefix | None]]
+"""The destination and the source of each block policy. A source of None means any source."""
+
 Destination = IpAddress | Network
 """The inner destination of a client route: a host address such as a virtual IP, or a site's network."""
 
@@ -191,6 +195,9 @@ class Kernel(Protocol):
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Delete block policies. A block that is already gone counts as deleted."""
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        """Return the block policies, including those of earlier instances. Raises KernelError."""
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Delete a dead IKE daemon's policies between these networks, in all directions."""

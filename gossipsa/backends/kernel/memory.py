@@ -22,6 +22,7 @@ import trio
 
 from gossipsa.backends.kernel.backend import (
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     IkeDatagram,
@@ -133,6 +134,10 @@ class MemoryKernel:
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.unblock_outbound(blocks))
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        await trio.lowlevel.checkpoint()
+        return self.sad.blocked_traffic()
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.delete_outbound_policies(destinations))

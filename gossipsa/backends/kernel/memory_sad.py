@@ -26,6 +26,7 @@ import msgspec
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     KernelSa,
@@ -176,6 +177,14 @@ class MemorySad:
 
     def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return self._each(Operation.UNBLOCK_OUTBOUND, blocks, self._unblock)
+
+    def blocked_traffic(self) -> BlockedTraffic:
+        return frozenset(
+            (covering_prefix(destination), source if source and source.length else None)
+            for block in self._blocked.values()
+            for destination in block.destinations
+            for source in tuple(map(covering_prefix, block.sources)) or (None,)
+        )
 
     def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return self._each(Operation.DELETE_OUTBOUND_POLICIES, destinations, self._delete_policies)

@@ -33,6 +33,10 @@ class NetworkIndex(Generic[Thing]):
             if not alike:
                 del self._things[network.width, network.length]
 
+    def values(self) -> set[Thing]:
+        """Return the values of all networks."""
+        return {thing for alike in self._things.values() for things in alike.values() for thing in things}
+
     def overlapping(self, network: Prefix) -> list[Thing]:
         """Return the values of all networks that contain this network or are contained in it."""
         found: list[Thing] = []

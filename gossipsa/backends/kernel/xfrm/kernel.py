@@ -10,6 +10,7 @@ import trio
 
 from gossipsa.backends.kernel.backend import (
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     IkeDatagram,
@@ -200,6 +201,9 @@ class XfrmKernel:
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._policies.unblock(blocks)
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        return await self._policies.blocked_traffic()
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._policies.delete_others(

@@ -14,8 +14,9 @@ import struct
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from gossipsa.backends.kernel.backend import Answer, OutboundBlock
+from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, OutboundBlock
 from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.pacing import paced
@@ -129,6 +130,22 @@ class Policies:
         ]
         return await self._execute(
             messages, blocks, "cannot unblock traffic to", done=(errno.ENOENT, errno.ESRCH)
+        )
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        """List the block policies. Raises KernelError."""
+        own = await self._requests.dump(
+            encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
+        )
+        return frozenset(
+            [
+                (
+                    prefix_of(remote_network(record)),
+                    prefix_of(local_network(record)) if record.selector.source_prefix_bits else None,
+                )
+                async for record in paced(own)
+                if record.selector.user == BLOCK_USER
+            ]
         )
 
     def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:

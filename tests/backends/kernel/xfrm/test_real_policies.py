@@ -10,12 +10,13 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
+from gossipsa.backends.kernel.prefix import covering_prefix, host_prefix
 from gossipsa.backends.kernel.xfrm.departures import GUARDED_S, Departures
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.identifiers import Endpoint
-from tests.backends.kernel.rigs import XfrmRig, run
+from tests.backends.kernel.rigs import Rig, XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, INNER, selector
 
 BLOCK = OutboundBlock((selector(str(INNER)),))
@@ -105,6 +106,19 @@ async def test_block_with_sources_leaves_other_sources_alone(real_policy_rig: Xf
     assert policies() == ["src 192.168.7.0/24 dst 0.0.0.0/0 dir out action block priority 0 ptype main"]
     await real_policy_rig.kernel.unblock_outbound([block])
     assert policies() == []
+
+
+async def test_blocks_are_listed_with_their_sources(policy_rig: Rig) -> None:
+    kernel = policy_rig.kernel
+    everywhere, lan = selector("0.0.0.0", "255.255.255.255"), selector("192.168.7.0", "192.168.7.255")
+    blocks = [OutboundBlock(BLOCK.destinations, (everywhere,)), OutboundBlock((everywhere,), (lan,))]
+    await kernel.block_outbound(blocks)
+    assert await kernel.blocked_traffic() == {
+        (host_prefix(INNER), None),
+        (covering_prefix(everywhere), covering_prefix(lan)),
+    }
+    await kernel.unblock_outbound(blocks)
+    assert not await kernel.blocked_traffic()
 
 
 async def test_block_holds_for_every_interface_id_named(real_policy_rig: XfrmRig) -> None:
