@@ -116,7 +116,7 @@ def write_private_file(file: Path, text: str) -> None:
         ConfigurationError: the file already exists, or cannot be written.
     """
     try:
-        file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        make_directory(file.parent)
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     except FileExistsError:
         raise ConfigurationError(
@@ -130,7 +130,7 @@ def write_private_file(file: Path, text: str) -> None:
             opened.write(text + "\n")
             opened.flush()
             os.fsync(opened.fileno())
-        _sync_directory(file)
+        sync_directory(file)
     except OSError as error:
         # A partial key is useless, and would block the next attempt.
         file.unlink(missing_ok=True)
@@ -146,7 +146,7 @@ def replace_file(file: Path, data: bytes) -> None:
             opened.flush()
             os.fsync(opened.fileno())
         beside.replace(file)
-        _sync_directory(file)
+        sync_directory(file)
     except OSError:
         beside.unlink(missing_ok=True)
         raise
@@ -161,13 +161,14 @@ def write_file(file: Path, data: bytes) -> None:
 
 
 def write_new_file(file: Path, text: str) -> None:
-    """Creates a world-readable file and its directory. Raises ConfigurationError if the file exists."""
+    """Create a world-readable file and its directory. Raises ConfigurationError if the file exists."""
     try:
-        file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        make_directory(file.parent)
         with file.open("x", encoding="utf-8") as opened:
             opened.write(text)
             opened.flush()
             os.fsync(opened.fileno())
+        sync_directory(file)
     except FileExistsError:
         raise ConfigurationError(f"{file}: already exists, and was not overwritten") from None
     except OSError as error:
@@ -175,12 +176,13 @@ def write_new_file(file: Path, text: str) -> None:
 
 
 def append_to_file(file: Path, text: str) -> None:
-    """Adds lines to a file, creating it if necessary. Raises ConfigurationError."""
+    """Add lines to a file, creating it if necessary. Raises ConfigurationError."""
     try:
         with file.open("a", encoding="utf-8") as opened:
             opened.write(text)
             opened.flush()
             os.fsync(opened.fileno())
+        sync_directory(file)
     except OSError as error:
         raise _file_error(file, "written", error) from None
 
@@ -188,10 +190,18 @@ def append_to_file(file: Path, text: str) -> None:
 def remove_file(file: Path) -> None:
     """Delete a file durably, if it exists. Raises OSError."""
     file.unlink(missing_ok=True)
-    _sync_directory(file)
+    sync_directory(file)
 
 
-def _sync_directory(file: Path) -> None:
+def make_directory(directory: Path) -> None:
+    """Create a directory and its missing parents durably. Raises OSError."""
+    missing = [each for each in (directory, *directory.parents) if not each.exists()]
+    directory.mkdir(mode=0o755, parents=True, exist_ok=True)
+    for each in missing:
+        sync_directory(each)
+
+
+def sync_directory(file: Path) -> None:
     """Sync the file's directory, so that a creation, rename or deletion survives a power cut."""
     descriptor = os.open(file.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -207,7 +217,7 @@ def _file_error(file: Path, verb: str, error: OSError) -> ConfigurationError:
 
 
 def read_gateway_keys(file: Path) -> GatewayKeys:
-    """Reads a gateway's private key: 32 bytes in base64, readable by its owner alone.
+    """Read a gateway's private key: 32 bytes in base64, readable by its owner alone.
 
     Raises:
         ConfigurationError: missing, readable by others, or not a private key. Never quotes the content.
@@ -229,22 +239,22 @@ def read_gateway_keys(file: Path) -> GatewayKeys:
 
 
 def write_gateway_key(file: Path, seed: bytes) -> None:
-    """Creates a private key file. Raises ConfigurationError if the file exists."""
+    """Create a private key file. Raises ConfigurationError if the file exists."""
     write_private_file(file, base64.b64encode(seed).decode())
 
 
 def read_identity(file: Path) -> MeshIdentity:
-    """Reads an identity as `gossipsa authority issue` prints it. Raises ConfigurationError."""
+    """Read an identity as `gossipsa authority issue` prints it. Raises ConfigurationError."""
     return take_text(TextKind.IDENTITY, read_text(file), decode_identity, whence=file)
 
 
 def read_identities(file: Path) -> tuple[MeshIdentity, ...]:
-    """Reads a file of several identities, one after the other. Raises ConfigurationError."""
+    """Read a file of several identities, one after the other. Raises ConfigurationError."""
     return take_identities(read_text(file, _IDENTITIES_BYTES_MAX), whence=file)
 
 
 def take_identities(text: str, *, whence: object) -> tuple[MeshIdentity, ...]:
-    """Reads several identities, one after the other. Raises ConfigurationError."""
+    """Read several identities, one after the other. Raises ConfigurationError."""
     texts = split_texts(TextKind.IDENTITY, text)
     return tuple(
         take_text(TextKind.IDENTITY, each, decode_identity, whence=whence, remedy=_RENEWED_REMEDY)
@@ -258,7 +268,7 @@ def identity_text(identity: bytes) -> bytes:
 
 
 def read_trust_list(file: Path) -> TrustList:
-    """Reads a trust list as `gossipsa authority` writes it. Raises ConfigurationError."""
+    """Read a trust list as `gossipsa authority` writes it. Raises ConfigurationError."""
     return take_text(TextKind.TRUST_LIST, read_text(file), decode_trust_list, whence=file)
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from gossipsa.errors import ConfigurationError
+from gossipsa.key_files import make_directory, sync_directory
 
 _NEW_FILE_MODE = 0o644
 """charon may run as its own user, and must read its settings whatever the operator's umask is."""
@@ -45,7 +46,7 @@ class FilePlan:
         temporary = target.with_name(f".{target.name}.{os.getpid()}")
         try:
             if not target.parent.exists():
-                target.parent.mkdir(parents=True)
+                make_directory(target.parent)
                 target.parent.chmod(0o755)
             status = None if self.old is None else target.stat()
             try:
@@ -57,6 +58,7 @@ class FilePlan:
                     opened.flush()
                     os.fsync(opened.fileno())
                 temporary.replace(target)
+                sync_directory(target)
             finally:
                 temporary.unlink(missing_ok=True)
         except OSError as error:
