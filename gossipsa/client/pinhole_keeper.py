@@ -1,7 +1,7 @@
-"""Whom to knock at, and when. No IO.
+"""Schedules the client agent's pinhole keepalives (`knock` in the code). No IO.
 
-Knocking at the gateway that serves a connection asks it which others would take the connection over. Knocking
-at those opens the door: what they send gets in from then on, for as long as the NAT remembers.
+The gateway that serves a connection answers a keepalive with the addresses of the connection's standbys. A
+keepalive to a standby opens a pinhole in the client's NAT, through which that standby can send a redirect.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 _S = 1_000_000_000
 KNOCK_INTERVAL_NS = 20 * _S
-"""NATs forget a way after 30 s and more without a packet."""
+"""A NAT may drop a mapping after as little as 30 s without a packet."""
 _ASK_INTERVAL_NS = 60 * _S
-"""A gateway of which it is known who would take over."""
+"""How often a gateway is asked again once it has listed standbys."""
 _ASK_AGAIN_NS = 5 * _S
-"""One that has named nobody yet: it finds others within seconds after the connection is up."""
+"""The interval while no standby is listed. A gateway chooses them within seconds of a new connection."""
 _SILENT_AFTER = 3
-"""Questions without an answer: the gateway has an older release, or none of gossipsa."""
+"""After this many unanswered requests, the gateway is assumed to run an older gossipsa, or none."""
 _ASK_SOON = 12
-"""So often at most."""
+"""The number of requests after which the short interval ends."""
 
 
 class StandbyList(StrEnum):
-    """Of a gateway that was asked which others would take over."""
+    """Whether a gateway has answered the request for its standbys."""
 
     AWAITED = "awaited"
     GIVEN = "given"
@@ -38,16 +38,16 @@ class StandbyList(StrEnum):
 
 
 class _Kept:
-    """What is known of one connection."""
+    """The keepalive state of one connection."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self.told: tuple[IpAddress, ...] | None = None
-        """By its gateway; None if that has not answered yet."""
+        """The standbys that the gateway listed; None until it answers."""
         self.asked = 0
         self.ask_ns = 0
         self.knocked: dict[Endpoint, tuple[int, bytes]] = {}
-        """When it is time to knock again, and what was said last."""
+        """For each standby: when the next keepalive is due, and the last payload."""
 
     @property
     def named(self) -> bool:
@@ -55,7 +55,7 @@ class _Kept:
 
 
 _encoded = lru_cache(maxsize=4096)(encode_knock)
-"""A branch router may have many connections, and looks at all of them again and again."""
+"""Cached, because a branch router may have many connections, and each pass encodes all their keepalives."""
 
 
 def _no_tickets(_: Connection) -> Mapping[IpAddress, bytes]:
@@ -63,13 +63,14 @@ def _no_tickets(_: Connection) -> Mapping[IpAddress, bytes]:
 
 
 class PinholeKeeper:
-    """Keeps ways open for all connections.
+    """Keeps NAT pinholes open to the standbys of all connections.
 
     Attributes:
-        named: gateways that the user named, besides those that gateways tell.
+        named: gateways from client.toml, used in addition to the listed standbys.
 
     Args:
-        tickets: gateways at which a connection has a ticket, and what is said there in place of a knock.
+        tickets: returns the gateways for which a connection has a ticket, each with the datagram that
+            replaces the plain keepalive.
     """
 
     def __init__(
@@ -83,7 +84,7 @@ class PinholeKeeper:
         self._kept: dict[IkeSpis, _Kept] = {}
 
     def see(self, connections: Iterable[Connection]) -> None:
-        """These are all connections that there are now."""
+        """Replace the set of connections, keeping the state of those that still exist."""
         now = {connection.knock.spis: connection for connection in connections}
         # A rekey gives an IKE_SA new SPIs, and the name stays.
         rekeyed = {kept.connection.name: kept for spis, kept in self._kept.items() if spis not in now}
@@ -92,7 +93,7 @@ class PinholeKeeper:
             kept = before.get(spis) or rekeyed.pop(connection.name, None) or _Kept(connection)
             known = kept.connection
             if (known.gateway, known.local) != (connection.gateway, connection.local):
-                # Another gateway has others beside it; from another network all ways begin anew.
+                # Ask again at once: a new gateway has other standbys, and a new network has no pinholes.
                 kept.ask_ns = kept.asked = 0
             if known.local != connection.local or known.knock.spis != connection.knock.spis:
                 kept.knocked = {}
@@ -100,7 +101,7 @@ class PinholeKeeper:
             self._kept[spis] = kept
 
     def hear(self, source: Endpoint, data: bytes) -> bool:
-        """True if a gateway told us others than before. What nobody asked for is nothing."""
+        """Process a gateway's answer, unless it is unsolicited. Returns True if the standbys changed."""
         answer = decode_answer(data)
         kept = self._kept.get(answer[0].spis) if answer is not None else None
         if answer is None or kept is None or source != kept.connection.gateway or not kept.asked:
@@ -109,7 +110,7 @@ class PinholeKeeper:
         return kept.told != before
 
     def take_due(self, now_ns: int) -> Iterator[AgentDatagram]:
-        """What is to be sent now."""
+        """Yield the datagrams that are due, and schedule the next ones."""
         for kept in self._kept.values():
             connection = kept.connection
             if now_ns >= kept.ask_ns:
@@ -123,20 +124,20 @@ class PinholeKeeper:
                     yield AgentDatagram(connection.local, door, data)
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
-        """There was no way to send this."""
+        """Schedule an early retry of a keepalive that could not be sent."""
         for kept in self._kept.values():
             if kept.knocked.get(unsent.destination, (0, b""))[1] == unsent.data:
                 kept.knocked[unsent.destination] = now_ns + RETRY_NS, unsent.data
 
     def next_deadline_ns(self) -> int | None:
-        """When something is to be sent next."""
+        """When the next datagram is due; None without connections."""
         deadlines = [kept.ask_ns for kept in self._kept.values()]
         for kept in self._kept.values():
             deadlines += [due_ns for _, _, due_ns in self._knocks(kept)]
         return min(deadlines, default=None)
 
     def doors(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList]]:
-        """Each connection, from where it can be reached besides, and what its gateway says to that."""
+        """Yield each connection, the addresses of its pinholes, and whether its gateway has answered."""
         for kept in self._kept.values():
             if kept.told is not None:
                 answer = StandbyList.GIVEN
@@ -145,7 +146,7 @@ class PinholeKeeper:
             yield kept.connection, self._gateways(kept), answer
 
     def _knocks(self, kept: _Kept) -> Iterator[tuple[Endpoint, bytes, int]]:
-        """Where to knock for a connection, what to say, and when."""
+        """Yield the destination, payload and due time of each keepalive of a connection."""
         connection = kept.connection
         tickets = self._tickets(connection)
         plain = _encoded(connection.knock)
@@ -153,7 +154,7 @@ class PinholeKeeper:
             door = Endpoint(address, connection.gateway.port)
             data = tickets.get(address, plain)
             due_ns, said = kept.knocked.get(door, (0, b""))
-            # News is told at once.
+            # A changed payload is sent at once.
             yield door, data, due_ns if data == said else 0
 
     def _gateways(self, kept: _Kept) -> tuple[IpAddress, ...]:
@@ -163,7 +164,7 @@ class PinholeKeeper:
 
 
 def may_be_gateway(address: IpAddress) -> bool:
-    """False for addresses at which nobody but this host, or everybody, would be knocked at."""
+    """False for loopback, multicast and other addresses that cannot be a gateway's."""
     return not (
         address.is_loopback
         or address.is_multicast

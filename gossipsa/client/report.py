@@ -12,7 +12,7 @@ from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.errors import ConfigurationError
 
 LOOK_INTERVAL_S = 20.0
-"""Between two looks at the connections, if strongSwan tells of no change; a report is written each time."""
+"""How often the agent lists the connections and writes a report, if strongSwan signals no change."""
 NO_STRONGSWAN = (
     "Cannot connect to strongSwan: {error}. Start strongSwan; the client agent then connects automatically."
 )
@@ -63,7 +63,7 @@ def read_report(file: Path, *, now_s: float) -> ClientReport | None:
 
 
 def sentences(report: ClientReport) -> Iterator[str]:
-    """The same in words, a line for each thing."""
+    """The report as lines of text for people."""
     if report.error:
         yield NO_STRONGSWAN.format(error=report.error)
     elif not report.connections:
@@ -83,11 +83,16 @@ def sentences(report: ClientReport) -> Iterator[str]:
 def _outlook(connection: ConnectionReport) -> str:
     if connection.others:
         count = len(connection.others)
-        who = "another gateway can" if count == 1 else f"{count} other gateways can"
+        # Standbys do not answer pinhole keepalives, so the agent cannot tell whether one is dead.
+        whom = "another gateway" if count == 1 else f"{count} other gateways"
+        pinholes, subject = ("A NAT pinhole is", "it is") if count == 1 else ("NAT pinholes are", "they are")
         ticket = (
             " The client agent holds a failover ticket." if connection.ticket is TicketStatus.KEPT else ""
         )
-        return f"If it fails, {who} take over: {', '.join(connection.others)}.{ticket}"
+        return (
+            f"{pinholes} kept open to {whom}: {', '.join(connection.others)} "
+            f"(not checked whether {subject} up).{ticket}"
+        )
     if connection.answer is StandbyList.AWAITED:
         return "Waiting for the gateway to list its standbys."
     if connection.answer is StandbyList.GIVEN:

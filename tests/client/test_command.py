@@ -32,11 +32,14 @@ def status(directory: Path, report: ClientReport) -> int:
     return main(["client", "status", "--config", str(configuration(directory))])
 
 
-def test_status_says_who_would_take_over(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_lists_the_pinholes_without_promising_a_takeover(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert status(tmp_path, ClientReport(connections=(WORK,), written_s=time.monotonic())) == 0
     said = capsys.readouterr().out
     assert said == (
-        "work: connected to 192.0.2.1. If it fails, 2 other gateways can take over: 192.0.2.2, 192.0.2.3.\n"
+        "work: connected to 192.0.2.1. NAT pinholes are kept open to 2 other gateways: 192.0.2.2, 192.0.2.3 "
+        "(not checked whether they are up).\n"
     )
 
 

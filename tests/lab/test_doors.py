@@ -37,7 +37,7 @@ def test_clients_can_rekey_afterwards(findings: Findings) -> None:
 
 
 def test_helper_says_who_would_take_over(findings: Findings) -> None:
-    assert findings["status"].count("If it fails, 2 other gateways can take over") == len(findings["clients"])
+    assert findings["status"].count("kept open to 2 other gateways") == len(findings["clients"])
 
 
 def test_no_ike_daemon_complains_of_knocks(findings: Findings) -> None:
