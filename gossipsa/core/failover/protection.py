@@ -24,7 +24,7 @@ _BEHIND_NAT = IneligibleReason.BEHIND_NAT.because(
 
 
 class OwnerChecks:
-    """Judges clients by what only this gateway knows.
+    """Finds the obstacles to a failover that a standby's check of its copy does not cover.
 
     Args:
         first_standby: the gateway that would get a service address if this one died.
@@ -46,14 +46,17 @@ class OwnerChecks:
         self.ike_daemon_obstacle = ""
 
     def nat_of(self, owned: OwnedRecord) -> str:
-        """`ClientStatus.nat` of an own client."""
+        """`ClientStatus.nat` of a local client: `open`, `closed`, or empty if a NAT does not matter."""
         record = owned.record
         if not _is_behind_nat(record) or self._addresses.moves_with_address(record):
+            return ""
+        if self._addresses.is_service_address(record.state.ike_sa.local.address) and not _able(owned):
+            # The client lacks a standby. Once it has one, the service address may get through its NAT.
             return ""
         return "open" if self._pinholes.is_kept_open(record.client) else "closed"
 
     def obstacle(self, owned: OwnedRecord) -> str:
-        """Why an own client is unprotected even if a standby has a usable copy; empty if it is not."""
+        """Why a local client is unprotected even if a standby has a usable copy; empty if it is not."""
         if self.ike_daemon_obstacle:
             return self.ike_daemon_obstacle
         address = owned.record.state.ike_sa.local.address
@@ -63,17 +66,24 @@ class OwnerChecks:
                 "service address if it floats (keepalived), or else add it to `[ike] addresses`"
             )
         standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
-        able = [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
+        able = _able(owned)
         if standby is not None and able and standby not in able:
             return IneligibleReason.BEHIND_NAT.because(
                 f"only {standby}, which would get {address}, can reach the client through its NAT, but "
                 f"{standby} has no usable copy; `gossipsa explain` shows why"
             )
-        return _BEHIND_NAT if self.nat_of(owned) == "closed" else ""
+        if self.nat_of(owned) != "closed":
+            return ""
+        if self._addresses.is_service_address(address):
+            return IneligibleReason.BEHIND_NAT.because(
+                f"no live standby can take over {address}, and the client's NAT will probably drop a "
+                "redirect from another address; start or undrain a gateway that has it in `[addresses] takes`"
+            )
+        return _BEHIND_NAT
 
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:
-        """Note whether a replica has checked its copy of an own client."""
+        """Note whether a replica has checked its copy of a local client."""
         if owned is not None and owned.record.epoch == verdict.epoch and sender in owned.copies:
             owned.copies[sender].is_unchecked = verdict.is_unchecked
 
@@ -85,6 +95,11 @@ class OwnerChecks:
             or self._pinholes.has_any(record.client)
         )
         return "" if is_reached else _BEHIND_NAT
+
+
+def _able(owned: OwnedRecord) -> list[GatewayName]:
+    """The standbys that have checked their copy and accept the client."""
+    return [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
 
 
 def _is_behind_nat(record: ClientRecord) -> bool:

@@ -22,7 +22,7 @@ ADDRESSES = {
 }
 
 
-def client_status(*, refused_by, conditions):
+def client_status(*, refused_by, conditions, dead=()):
     """Connect a client to the service address. Only `near` can take that address; `far` cannot."""
     cores = LinkedCores(("owner", "near", "far"), cost_ns=50_000, addresses=ADDRESSES)
 
@@ -57,6 +57,9 @@ def client_status(*, refused_by, conditions):
     )
     carry_out(cores.give("owner", inputs.ClientChanged(client=ClientId(b"a" * 16), state=state)))
     wait(2)
+    for name in dead:
+        cores.kill(name)
+        wait(30)
     (client,) = cores.cores["owner"].status(now_ns=cores.now_ns).clients
     return client
 
@@ -73,3 +76,14 @@ def test_the_standby_of_the_address_must_accept_a_client_behind_nat(refused_by, 
     client = client_status(refused_by=refused_by, conditions=conditions)
     assert client.unprotected_because.partition(":")[0] == reason
     assert ("near" in client.unprotected_because) == bool(reason)
+
+
+def test_without_any_live_standby_the_nat_is_not_blamed():
+    client = client_status(refused_by="", conditions=NatCondition.CLIENT_BEHIND_NAT, dead=("near", "far"))
+    assert client.unprotected_because.startswith("no-copy: no live standby")
+    assert client.nat == ""
+
+
+def test_without_a_live_standby_for_the_address_the_reason_names_the_address():
+    client = client_status(refused_by="", conditions=NatCondition.CLIENT_BEHIND_NAT, dead=("near",))
+    assert client.unprotected_because.startswith(f"behind-nat: no live standby can take over {FLOATING}")
