@@ -1,7 +1,8 @@
-"""Runs the checks of `gossipsa doctor` in the daemon: periodically, and when another gateway asks."""
+"""Runs the checks of `gossipsa doctor` in the daemon: periodically, after changes, and on request."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import partial
 
@@ -14,6 +15,13 @@ from gossipsa.examination import Examination, Finding, as_warnings
 _FIRST_S = 30.0
 """Gives charon and the mesh time to start."""
 _INTERVAL_S = 600.0
+_PROBLEM_INTERVAL_S = 120.0
+"""The interval while a problem persists."""
+_GAP_S = 30.0
+"""The shortest interval between scheduled examinations. A new problem is examined again after it."""
+_SETTLE_S = 5.0
+"""Gives a charon that has just started time to load its connections."""
+_BUSY_POLL_S = 5.0
 _FRESH_S = 2.0
 
 
@@ -22,15 +30,25 @@ class Examiner:
 
     Args:
         configuration: returns the daemon's current configuration.
+        is_busy: returns True while clients are being moved. Scheduled examinations wait for that to end.
     """
 
     def __init__(
-        self, configuration: Callable[[], Configuration], *, report: Callable[[Report], None]
+        self,
+        configuration: Callable[[], Configuration],
+        *,
+        report: Callable[[Report], None],
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self._configuration = configuration
         self._report = report
         self._last: Examination | None = None
         self._last_s = 0.0
+        self._is_busy = is_busy
+        self._interval_s = _INTERVAL_S
+        self._settled_s = math.inf
+        """When the latest change can be examined; infinite if there is none left to examine."""
+        self._rescheduled = trio.Event()
         self._looking = trio.Lock()
 
     @property
@@ -38,26 +56,58 @@ class Examiner:
         """The findings of the last examination, and a warning for required checks that could not run."""
         return () if self._last is None else (*self._last.findings, *as_warnings(self._last.not_checked))
 
+    def note_change(self) -> None:
+        """Schedule an examination, because charon has started or the configuration was reloaded."""
+        self._settled_s = trio.current_time() + _SETTLE_S
+        self._rescheduled.set()
+
     async def run(self) -> None:
         """Examine the gateway periodically until cancelled. Does nothing with the in-memory kernel."""
         if self._configuration().xfrm is None:
             return
         await trio.sleep(_FIRST_S)
         while True:
+            # An examination takes CPU time from a takeover, but a busy gateway must still be examined.
+            with trio.move_on_after(_INTERVAL_S):
+                while self._is_busy():  # noqa: ASYNC110
+                    await trio.sleep(_BUSY_POLL_S)
             await self.examine()
-            await trio.sleep(_INTERVAL_S)
+            await self._wait_until_due()
+
+    async def _wait_until_due(self) -> None:
+        while trio.current_time() < (due_s := self._due_s()):
+            self._rescheduled = trio.Event()
+            with trio.move_on_at(due_s):
+                await self._rescheduled.wait()
+
+    def _due_s(self) -> float:
+        return max(self._last_s + _GAP_S, min(self._last_s + self._interval_s, self._settled_s))
 
     async def examine(self) -> Examination:
         """Examine this gateway, or return the last result if it is fresh."""
         async with self._looking:
             if self._last is None or trio.current_time() - self._last_s > _FRESH_S:
+                if self._settled_s <= trio.current_time():
+                    self._settled_s = math.inf
                 look = partial(_examine, self._configuration())
                 before, self._last = set(self.findings), await trio.to_thread.run_sync(look)
                 self._last_s = trio.current_time()
+                self._interval_s = _interval_s(self.findings, before)
+                self._rescheduled.set()
                 for finding in self.findings:
                     if finding not in before:
                         self._report(Report(event="check-failed", detail=_describe(finding)))
             return self._last
+
+
+def _interval_s(findings: tuple[Finding, ...], before: set[Finding]) -> float:
+    """The time until the next examination. Warnings do not shorten it: some hosts always have one."""
+    problems = {each.check for each in findings if each.severity == "problem"}
+    if not problems:
+        return _INTERVAL_S
+    # Compare checks, not findings, whose text may differ each time.
+    known = {each.check for each in before if each.severity == "problem"}
+    return _PROBLEM_INTERVAL_S if problems <= known else _GAP_S
 
 
 def _examine(configuration: Configuration) -> Examination:
