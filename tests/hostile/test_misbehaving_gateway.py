@@ -239,7 +239,7 @@ def test_claims_for_clients_that_nobody_holds_leave_nothing_behind(rig: Rig, evi
         ),
     )
     after = containers_of(rig.core)
-    assert after["Cases.cases"] == before["Cases.cases"]
+    assert after["ClientContexts.contexts"] == before["ClientContexts.contexts"]
     assert after["RecordStore.records"] == before["RecordStore.records"]
     assert_whole(rig)
 
@@ -310,8 +310,8 @@ def test_records_returned_unasked_stay_within_their_bound(
         records = tuple(make_record(own, start + number) for number in range(50))
         rig.say(evil, replication.ReturnRecords(records=records, last=start % 100 == 0))
     found = containers_of(rig.core)
-    assert found["Recall.keepers"] <= 500
-    assert found["Recall.records"] + found["Adoption.recalled"] <= 500
+    assert found["RecoveryRequester.keepers"] <= 500
+    assert found["RecoveryRequester.records"] + found["Adoption.unsettled"] <= 500
     assert rig.reports["record-refused"] >= 1_500
     assert_whole(rig)
 
@@ -405,7 +405,7 @@ def test_words_about_unknown_clients_change_nothing(rig: Rig, evil: Other) -> No
         * 10,
     )
     after = containers_of(rig.core)
-    for path in ("Cases.cases", "RecordStore.records", "Replicator.owned", "LaneLedger.books"):
+    for path in ("ClientContexts.contexts", "RecordStore.records", "Replicator.owned", "LaneLedger.books"):
         assert after.get(path, 0) == before.get(path, 0)
     assert_whole(rig)
 
