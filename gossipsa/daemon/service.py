@@ -110,7 +110,9 @@ class Service:
         self._keyring = keyring
         self._successor = successor
         self._reloader = Reloader(configuration, keyring=keyring, log=log, tell=self._tell)
-        self._examiner = Examiner(lambda: self._reloader.configuration, report=log.report)
+        self._examiner = Examiner(
+            lambda: self._reloader.configuration, report=log.report, is_busy=self._is_moving_clients
+        )
         self._looked_ns = monotonic_ns()
         """When the run loop last read the clock, which it does many times a second. Used for the watchdog."""
         self.gateway = Gateway(
@@ -295,6 +297,7 @@ class Service:
     async def reload(self) -> None:
         """Apply the changes in the configuration file that need no restart, and log the outcome."""
         await self._reloader.reload()
+        self._examiner.note_change()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
         if not self._guards.hear(heard):
@@ -357,6 +360,7 @@ class Service:
                 self._counters.forget(client)
             case IkeDaemonStarted():
                 self._ike_daemon_seen.set()
+                self._examiner.note_change()
                 self._addresses.look_again()
             case CapabilitiesChanged():
                 self._addresses.look_again()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from gossipsa.daemon.doctor.comparison import compare as compare  # noqa: PLC0414
 from gossipsa.daemon.health.conditions import Condition, Severity
@@ -20,9 +20,9 @@ def check_mesh(status: GatewayStatus) -> Iterator[Finding]:
     yield from check_refusals(status)
 
 
-def check_statuses(statuses: Sequence[GatewayStatus]) -> Iterator[Finding]:
+def check_statuses(statuses: Sequence[GatewayStatus], *, explained: Container[str] = ()) -> Iterator[Finding]:
     """The reasons of the health summary, as findings. The first status is this gateway's."""
-    for reason in status_reasons(statuses):
+    for reason in status_reasons(statuses, explained=explained):
         if reason.condition is not Condition.NOT_CHECKED:
             found = warning if reason.severity is Severity.WARNING else problem
             for name in reason.gateways:

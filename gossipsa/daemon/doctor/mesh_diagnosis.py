@@ -13,7 +13,7 @@ from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
 from gossipsa.daemon.health.conditions import Reason
-from gossipsa.daemon.health.summary import Health, assess, not_checked_reason
+from gossipsa.daemon.health.summary import Health, assess, explained_gateways, not_checked_reason
 from gossipsa.examination import (
     OF_GATEWAY,
     Check,
@@ -133,7 +133,9 @@ def diagnose_mesh(
         remedy = "run `gossipsa doctor` on each gateway"
         survey.add([not_checked(Check.FIREWALL, reason=reason, remedy=remedy)])
     statuses = [each for other, each in sorted(reports.statuses.items()) if other != name]
-    findings = tuple(dict.fromkeys((*survey.findings, *check_statuses([reports.status, *statuses]))))
+    explained = explained_gateways(survey.findings, examined=name)
+    of_statuses = check_statuses([reports.status, *statuses], explained=explained)
+    findings = tuple(dict.fromkeys((*survey.findings, *of_statuses)))
     unchecked = gap_reasons(survey.not_checked, own=name)
     return Diagnosis(
         gateway=name,

@@ -110,12 +110,7 @@ def assess(
         # Without a daemon nothing fails over, whatever the problem is.
         found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
     unchecked = (*unchecked, *_older_reports(others or ()))
-    explained = {
-        name
-        for each in found
-        if (each.check, each.condition) == (Check.CHARON, Condition.GATEWAY_FAULT)
-        for name in each.gateways
-    }
+    explained = _with_charon_fault(found)
     reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
     counts = [count_protected(each) for each in statuses]
     members = [member for member in peers(status) if member.state != "left"] if status else []
@@ -166,6 +161,20 @@ def status_reasons(
             yield from takeover_reasons(status)
     if unserved is not None:
         yield from unserved_reasons(statuses[0], unserved)
+
+
+def explained_gateways(findings: Iterable[Finding], *, examined: str) -> set[str]:
+    """The argument `explained` of `status_reasons`. A finding that names no gateway is about `examined`."""
+    return _with_charon_fault(_of_finding(finding, examined) for finding in findings)
+
+
+def _with_charon_fault(reasons: Iterable[Reason]) -> set[str]:
+    return {
+        name
+        for each in reasons
+        if (each.check, each.condition) == (Check.CHARON, Condition.GATEWAY_FAULT)
+        for name in each.gateways
+    }
 
 
 def not_checked_reason(gateway: str, cause: str, remedy: str, *, check: Check = Check.CLIENTS) -> Reason:

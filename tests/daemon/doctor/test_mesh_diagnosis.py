@@ -10,7 +10,7 @@ from gossipsa.cli.doctor import render
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
 from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
-from gossipsa.status import ClientStatus, GatewayStatus
+from gossipsa.status import ClientStatus, GatewayStatus, Rehearsal
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DIGEST, SALES, STATUS
 
 HERE = Examination(findings=(), digest=replace(DIGEST, takes=()), checked=OF_GATEWAY)
@@ -136,3 +136,19 @@ def test_differences_between_gateways(
 ) -> None:
     digests = {"a": replace(HERE.digest, **here), "b": replace(THERE.digest, **there)}
     assert "".join(f"{each.severity} {each.check}" for each in compare(digests, own="a")) == expected
+
+
+@pytest.mark.parametrize("is_examined", [True, False])
+def test_missing_ha_plugin_is_reported_once_for_each_gateway(is_examined: bool) -> None:
+    found = (problem(Check.CHARON, "charon runs without its plugin `ha`", "restart charon"),) * is_examined
+    obstacle = "no-ha-plugin: charon runs without its ha plugin"
+    rehearsal = Rehearsal(gateway="a", clients=0, carried={}, left={}, by="a", obstacle=obstacle)
+    status = replace(STATUS, rehearsal=rehearsal)
+    reports = MeshReports(
+        status=status,
+        examinations={"b": replace(THERE, findings=found)},
+        statuses={"b": replace(status, name="b", members=(replace(ALIVE, name="a"),))},
+    )
+    diagnosis = diagnose_mesh(replace(HERE, findings=found), reports, firewall=None)
+    assert "".join(render(diagnosis)).count("charon runs without") == 1
+    assert problems(diagnosis) == [("", Check.CHARON), ("b", Check.CHARON)]
