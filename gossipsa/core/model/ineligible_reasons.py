@@ -90,7 +90,7 @@ _SUMMARIES = {
     IneligibleReason.UNKNOWN_ADDRESS: (
         "connected to an address that is neither an IKE address nor a service address"
     ),
-    IneligibleReason.BEHIND_NAT: "behind a NAT, with neither a service address nor the client agent",
+    IneligibleReason.BEHIND_NAT: "behind a NAT that will probably drop a standby's redirect",
     IneligibleReason.NOT_CHECKED: "whose copies no standby has checked",
     IneligibleReason.OTHER: "for other reasons",
 }
