@@ -49,6 +49,8 @@ class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
 
     client: ClientId
     state: ClientState
+    carries_traffic: bool = False
+    """For adoption only: an earlier instance set the client's sequence numbers and unblocked its traffic."""
 
 
 class ActivateIkeSa(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,6 +104,7 @@ class IkeDaemon(Protocol):
 
         Return those of `clients` that it holds. The caller unblocks their traffic. A client that an earlier
         instance imported but did not activate must not be returned, because its SAs may count from zero.
+        The exception is a client that `carries_traffic`: it is activated and returned.
         """
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:

@@ -19,6 +19,7 @@ from gossipsa.backends.install.served_clients import ServedClients
 from gossipsa.backends.install.shared_use import SharedUse
 from gossipsa.backends.kernel.backend import (
     Answer,
+    BlockedTraffic,
     ClientRoute,
     Destination,
     Kernel,
@@ -96,6 +97,14 @@ class Backends:
         try:
             with self.runtime.fail_after(KERNEL_TIMEOUT_S):
                 return {sa.id: sa for sa in await self.kernel.sas_of(ids)}
+        except trio.TooSlowError:
+            raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
+
+    async def blocked_traffic(self) -> BlockedTraffic:
+        """Return the kernel's blocks, including those of earlier instances. Raises KernelError."""
+        try:
+            with self.runtime.fail_after(KERNEL_TIMEOUT_S):
+                return await self.kernel.blocked_traffic()
         except trio.TooSlowError:
             raise KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT) from None
 
@@ -220,8 +229,16 @@ class Backends:
         try:
             yield
         finally:
-            for client in clients:
-                self._unfenced.pop(client, None)
+            self.mark_fenced(clients)
+
+    def mark_fenced(self, clients: Iterable[ClientId]) -> None:
+        """End `unfenced` for clients whose numbers are set."""
+        for client in clients:
+            self._unfenced.pop(client, None)
+
+    def is_blocking(self, client: ClientId) -> bool:
+        """Tell whether this instance has blocked the client, and so will unblock it itself."""
+        return bool(self._blocks.of(client))
 
     async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
         """Block the clients' outbound traffic, except where it overlaps that of a served client.
@@ -246,6 +263,8 @@ class Backends:
         unneeded = {}
         async with self._changing_blocks:
             for client in clients:
+                if client in self._unfenced:
+                    continue
                 held = self._blocks.of(client)
                 released = self._blocks.release(client)
                 if len(released) == len(held) or client not in self._served:

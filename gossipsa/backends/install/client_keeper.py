@@ -8,7 +8,7 @@ import msgspec
 import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
-from gossipsa.backends.install.backends import IKE_TIMEOUT_S, Backends, Reasons, without
+from gossipsa.backends.install.backends import IKE_TIMEOUT_S, Backends, Reasons, only, without
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_parts import (
     Sas,
@@ -18,9 +18,10 @@ from gossipsa.backends.install.client_parts import (
     inbound_id,
     outbound_id,
     sa_ids,
+    traffic_pairs,
 )
-from gossipsa.backends.install.packet_limits import last_number_of, limit_as_before
-from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
+from gossipsa.backends.install.packet_limits import is_fenced, last_number_of, limit_as_before
+from gossipsa.backends.kernel.backend import BlockedTraffic, SetNumbers, SetPacketLimit
 from gossipsa.core.model.effects import AdoptClients, ExpectRequest, KeepAddresses, Report, RestoreClient
 from gossipsa.core.model.inputs import ClientFailed, ClientLost, ClientRestored, ClientsAdopted, Input
 from gossipsa.errors import IkeDaemonError, KernelError
@@ -66,24 +67,25 @@ class ClientKeeper:
         reasons |= await self._backends.block(blocks)
         untouched = dict.fromkeys(blocks)
         lost: Reasons = {}
-        try:
-            if len(reasons) < len(states):
-                sas = await self._backends.kernel_sas_of(
-                    [sa_id for state in states.values() for sa_id in sa_ids(state)]
-                )
-                present, lost = _present(without(states, reasons), sas)
-                reasons |= lost
-                # A record without CHILD_SAs installs no policies: the old ones still carry the traffic.
-                reasons |= await self._backends.for_traffic(
-                    self._backends.kernel.delete_outbound_policies,
-                    {client: blocks[client] for client, state in present.items() if state.children},
-                )
-                # The remaining clients have lost their policies: a failure from here on loses the client.
-                for client in without(present, reasons):
-                    del untouched[client]
-                reasons |= await self._reinstall(states, without(present, reasons), sas)
-        except KernelError as error:
-            reasons = dict.fromkeys(states, str(error)) | reasons
+        with self._backends.unfenced(blocks):
+            try:
+                if len(reasons) < len(states):
+                    sas = await self._backends.kernel_sas_of(
+                        [sa_id for state in states.values() for sa_id in sa_ids(state)]
+                    )
+                    present, lost = _present(without(states, reasons), sas)
+                    reasons |= lost
+                    # A record without CHILD_SAs installs no policies: the old ones still carry the traffic.
+                    reasons |= await self._backends.for_traffic(
+                        self._backends.kernel.delete_outbound_policies,
+                        {client: blocks[client] for client, state in present.items() if state.children},
+                    )
+                    # The remaining clients have lost their policies: a failure from here on loses the client.
+                    for client in without(present, reasons):
+                        del untouched[client]
+                    reasons |= await self._reinstall(states, without(present, reasons), sas)
+            except KernelError as error:
+                reasons = dict.fromkeys(states, str(error)) | reasons
         await self._backends.unblock(untouched)
         lost |= {client: reason for client, reason in reasons.items() if client in blocks.keys() - untouched}
         return tuple(_outcome(effect, reasons, lost) for effect in batch)
@@ -124,10 +126,20 @@ class ClientKeeper:
         states = dict(effect.clients)
         try:
             sas = await self._backends.kernel_sas()
+            blocks = await self._backends.blocked_traffic()
+            blocked = {client: state for client, state in states.items() if _is_blocked(state, blocks)}
             with self._backends.runtime.fail_after(IKE_TIMEOUT_S + len(states) * _LISTED_WITHIN_S):
                 held = await self._backends.ike.adopt_clients(
-                    [ImportClient(client=client, state=state) for client, state in states.items()]
+                    [
+                        ImportClient(
+                            client=client,
+                            state=state,
+                            carries_traffic=client not in blocked and _has_packet_limits(state, sas),
+                        )
+                        for client, state in states.items()
+                    ]
                 )
+            unfinished = await self._drop_unfinished(only(blocked, held))
         except (KernelError, IkeDaemonError, trio.TooSlowError) as error:
             self._report(
                 Report(
@@ -136,13 +148,39 @@ class ClientKeeper:
                 )
             )
             return (ClientsAdopted(clients=(), absent=tuple(states), counters=()),)
-        clients, here = tuple(states), frozenset(held)
+        clients, here = tuple(states), frozenset(held).difference(unfinished)
         answers = []
-        for start in range(0, max(1, len(clients)), _ADOPTED_AT_ONCE):
-            await self._backends.runtime.checkpoint()
-            part = {client: states[client] for client in clients[start : start + _ADOPTED_AT_ONCE]}
-            answers.append(await self._adopt_part(part, here, sas))
+        # An SA that could not be deleted must stay blocked, even if an adopted client shares the block.
+        with self._backends.unfenced(unfinished):
+            for start in range(0, max(1, len(clients)), _ADOPTED_AT_ONCE):
+                await self._backends.runtime.checkpoint()
+                part = {client: states[client] for client in clients[start : start + _ADOPTED_AT_ONCE]}
+                answers.append(await self._adopt_part(part, here, sas))
         return tuple(answers)
+
+    async def _drop_unfinished(self, blocked: Mapping[ClientId, ClientState]) -> tuple[ClientId, ...]:
+        """Remove the clients whose import an earlier instance did not finish, and return them.
+
+        Such a client is blocked and has an outbound SA at sequence number zero, so unblocking it would reuse
+        numbers. A served client that has not sent a packet yet is at zero too, but it is not blocked.
+        The IKE daemon's state is not enough: charon may activate an IKE_SA together with its segment.
+
+        Raises:
+            KernelError: the SAs cannot be read.
+        """
+        if not blocked:
+            return ()
+        backends = self._backends
+        sas = await backends.kernel_sas_of([sa_id for state in blocked.values() for sa_id in sa_ids(state)])
+        unfinished = {
+            client: state
+            for client, state in blocked.items()
+            if _counts_from_zero(state, sas) and not backends.is_blocking(client)
+        }
+        for client, pairs in blocks_of(unfinished)[0].items():
+            backends.expect_blocks(client, pairs)
+        await self._installer.undo(unfinished)
+        return tuple(unfinished)
 
     async def _adopt_part(
         self,
@@ -182,6 +220,7 @@ class ClientKeeper:
         reasons |= await backends.for_clients(kernel.set_packet_limits, limits)
         reasons |= await backends.for_clients(kernel.set_numbers, without(numbers, reasons))
         restored = without(states, reasons)
+        backends.mark_fenced(restored)
         await backends.unblock(restored)
         reasons |= await backends.ask_ike(
             ike.activate_clients,
@@ -197,10 +236,26 @@ class ClientKeeper:
         """Mark adopted clients as served and remove blocks that an earlier instance left."""
         for client, state in states.items():
             self._backends.serve(client, state)
-        blocks, _ = blocks_of(states)
+        # Records can arrive late, when this instance is already installing the client.
+        blocks, _ = blocks_of(without(states, filter(self._backends.is_blocking, states)))
         for client, of_client in blocks.items():
             self._backends.expect_blocks(client, of_client)
         await self._backends.unblock(blocks)
+
+
+def _is_blocked(state: ClientState, blocks: BlockedTraffic) -> bool:
+    return bool(blocks) and any(pair in blocks or (pair[0], None) in blocks for pair in traffic_pairs(state))
+
+
+def _has_packet_limits(state: ClientState, sas: Sas) -> bool:
+    """False for an import that the IKE daemon carried out after gossipsa had given up and unblocked it."""
+    children = children_in(sas, state)
+    return bool(children) and all(is_fenced(sas[outbound_id(state, child)]) for child in children)
+
+
+def _counts_from_zero(state: ClientState, sas: Sas) -> bool:
+    outbound = (sas.get(outbound_id(state, child)) for child in state.children)
+    return any(sa is not None and sa.sent == sa.packets == 0 for sa in outbound)
 
 
 def _outcome(effect: RestoreClient, reasons: Reasons, lost: Reasons) -> Input:
