@@ -91,8 +91,12 @@ class SimulatedIkeAdapter:
         daemon, held = self._host.ike_daemon, []
         for each in clients:
             known = None if daemon is None else daemon.find_by_ike_sas(each.state)
-            if known is None or self._is_unfinished_import(known):
+            if known is None:
                 continue
+            if self._is_unfinished_import(known):
+                if not each.carries_traffic:
+                    continue
+                known.session.activate(each.state.ike_sa.message_id_initiator)
             held.append(each.client)
             known.client, known.told, known.follower = each.client, each.state, self._boot
             known.untold_spis -= {child.inbound_spi for child in each.state.children}

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gossipsa.backends.install.backends import Backends, Reasons
 from gossipsa.backends.install.client_installer import ClientInstaller, States
 from gossipsa.backends.install.client_parts import Pair, blocks_of
-from gossipsa.backends.kernel.backend import UNLIMITED_PACKETS, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.backend import UNLIMITED_PACKETS, BlockedTraffic, SetNumbers, SetPacketLimit
 from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect
@@ -102,10 +102,15 @@ class IgnoresBlockFailure(Driver):
 class AdoptsUnfinishedImports(Driver):
     """Adopts, and so unblocks, a client whose import was interrupted before its numbers were set."""
 
+    class _Backends(Backends):
+        async def blocked_traffic(self) -> BlockedTraffic:
+            return frozenset()
+
     class _Adapter(SimulatedIkeAdapter):
         def _is_unfinished_import(self, known: DaemonSession) -> bool:
             return False
 
+    backends_class = _Backends
     ike_adapter_class = _Adapter
 
 

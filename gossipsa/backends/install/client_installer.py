@@ -123,10 +123,10 @@ class ClientInstaller:
             reasons |= await self._backends.for_clients(kernel.set_numbers, without(numbers, reasons))
             # The client may have reconnected to this gateway in the meantime.
             reasons |= self._backends.in_use(without(blocks, reasons))
+            if failed := only(tried, reasons):
+                # A client of a service address has kept sending, so its SAs have received packets.
+                await self._note_last_counters(failed)
 
-        if failed := only(tried, reasons):
-            # A client of a service address has kept sending, so its SAs have received packets.
-            await self._note_last_counters(failed)
         await self.undo(failed)
         # Clients that were blocked, perhaps partly, but never imported.
         await self._backends.unblock([client for client in blocks if client not in tried])
@@ -258,7 +258,9 @@ class ClientInstaller:
         """Remove clients whose installation failed. They must still be blocked."""
         if not states:
             return
-        reasons = await self._clear_away(states, await self._delete_sas(states))
+        with self._backends.unfenced(states):
+            undeleted = await self._delete_sas(states)
+        reasons = await self._clear_away(states, undeleted)
         for client, reason in reasons.items():
             self._report(Report(event="undo-incomplete", client=client, detail=reason))
 

@@ -297,10 +297,12 @@ class Charon:
 
         Pending HA messages are read first, so that a client that was rekeyed meanwhile is found. Passive
         IKE_SAs are left from an import that an earlier instance did not finish. They are deleted even if a
-        record names them, because their SAs may still count from zero. Established IKE_SAs without a record
-        trigger a resync, which makes charon rekey all its CHILD_SAs.
+        record names them, because their SAs may still count from zero. But a passive client that carries
+        traffic is activated: the earlier instance died after unblocking it. Established IKE_SAs without a
+        record trigger a resync, which makes charon rekey all its CHILD_SAs.
         """
         held: list[ClientId] = []
+        activations: list[ActivateIkeSa] = []
         async with self._follower.changing:
             async for some in in_turns(clients, CLIENTS_A_TURN):
                 for each in some:
@@ -314,9 +316,16 @@ class Charon:
                 unfinished: list[ListedIkeSa] = []
                 async for some in in_turns(clients, CLIENTS_A_TURN):
                     for each in some:
-                        if (sa := self._unfinished_import(each.client, listed)) is not None:
-                            unfinished.append(sa)
-                        elif self._is_held(each.client, listed, before):
+                        if (sa := self._left_passive(each.client, listed)) is not None:
+                            if not each.carries_traffic:
+                                unfinished.append(sa)
+                                continue
+                            self._passive.add(each.client)
+                            message_id = self._known(each.client).ike_sa.message_id_initiator
+                            activations.append(
+                                ActivateIkeSa(client=each.client, message_id_initiator=message_id)
+                            )
+                        if self._is_held(each.client, listed, before):
                             held.append(each.client)
                 await self._delete(map(_delete_of, unfinished), session)
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
@@ -324,6 +333,8 @@ class Charon:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
+        if activations:
+            await self.activate_clients(activations)
         return tuple(held)
 
     async def keep_addresses(self, addresses: Sequence[IpAddress]) -> None:
@@ -440,9 +451,7 @@ class Charon:
         except IkeDaemonError as error:
             return {each.sa.spis: error for each in activations}
 
-    def _unfinished_import(
-        self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa]
-    ) -> ListedIkeSa | None:
+    def _left_passive(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa]) -> ListedIkeSa | None:
         """Return the client's IKE_SA if it is passive and this instance did not import it."""
         spis = self._table.ike_sa_of(client)
         sa = None if spis is None else listed.get(spis)

@@ -799,6 +799,28 @@ async def test_passive_remains_of_our_earlier_boot_go(gateway: RealCharon, clien
         await eventually(only_own_is_left)
 
 
+async def test_passive_client_that_carries_traffic_is_activated_by_adoption(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    """gossipsa died after unblocking the client, and before charon activated its IKE_SA."""
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        served, unfinished = copies(state, 2)
+        assert await follower.charon.import_clients([served, unfinished]) == (None, None)
+    async with beside(gateway) as follower:
+        own = ImportClient(client=name, state=state)
+        served = msgspec.structs.replace(served, carries_traffic=True)
+        assert await follower.charon.adopt_clients([own, served, unfinished]) == (name, served.client)
+        expected = dict.fromkeys((state.ike_sa.spis, served.state.ike_sa.spis), "ESTABLISHED")
+
+        async def both_are_established() -> bool:
+            return await sa_states(gateway) == expected
+
+        await eventually(both_are_established)
+
+
 async def test_without_charon_every_request_is_refused(gateway: RealCharon, client: RealCharon) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
