@@ -304,5 +304,5 @@ def test_file_that_is_no_socket_is_left_alone(tmp_path: Path) -> None:
 
 
 def test_nobody_there_is_said_so(tmp_path: Path) -> None:
-    with pytest.raises(DaemonUnreachableError, match="admin socket .* does not exist"):
+    with pytest.raises(DaemonUnreachableError, match=r"admin socket .* does not exist"):
         ask_daemon(tmp_path / "admin.sock", {"op": "status"})
