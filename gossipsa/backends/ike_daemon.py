@@ -99,6 +99,24 @@ class IkeDaemon(Protocol):
         died. The caller must delete such a client's kernel policies.
         """
 
+    def may_install(self, client: ClientId) -> bool:
+        """Tell whether the daemon was sent an import of this client that it may carry out even after failing.
+
+        Ask before `forget_clients`. If True, the client must stay blocked until `discard_imports` succeeds.
+        """
+
+    async def discard_imports(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Delete abandoned imports. Success means that the daemon will not install their SAs any more.
+
+        SAs that a dead daemon left in the kernel are the caller's to delete.
+        """
+
+    async def discard_unknown_imports(self) -> None:
+        """Delete the imports, queued or passive, of an earlier instance that were not adopted.
+
+        Raises IkeDaemonError unless the daemon has confirmed.
+        """
+
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         """Resume tracking the clients that the running daemon still holds, after gossipsa has restarted.
 

@@ -40,6 +40,7 @@ from gossipsa.core.model.effects import (
 from gossipsa.core.model.inputs import ClientFailed, Input
 from gossipsa.daemon.batch_size import BatchSize
 from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
@@ -111,6 +112,8 @@ _READY_PER_REDIRECTED = 4
 """Activation stops waiting for redirected clients once this many are ready for each of them, because some
 clients never answer.
 """
+_SETTLE_PAUSE_S = 0.25
+"""The pause between attempts to remove the blocks of abandoned imports."""
 _ACTIVATION: Part = (ActivateClient, 1)
 
 Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
@@ -276,7 +279,12 @@ class Installer:
 
     async def run(self) -> None:
         """Run the workers until cancelled."""
+        try:
+            await self._clients.abandoned.inherit()
+        except KernelError as error:
+            self._report(Report(event="adoption-failed", detail=f"cannot list the block policies: {error}"))
         async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._settle_abandoned)
             for kind, procedures in self._parts.items():
                 for index in range(len(procedures)):
                     nursery.start_soon(self._work, kind, index)
@@ -345,6 +353,16 @@ class Installer:
             clients, self._to_adopt = tuple(self._to_adopt.items()), None
             for answer in await self._keeper.adopt(AdoptClients(clients=clients)):
                 await self._answer(answer)
+            self._clients.abandoned.note_adoption()
+            await self._clients.abandoned.settle()
+
+    async def _settle_abandoned(self) -> None:
+        abandoned = self._clients.abandoned
+        while True:
+            while not abandoned.has_work:
+                await self._changed.park()
+            await abandoned.settle()
+            await trio.sleep(_SETTLE_PAUSE_S)
 
     async def _delete_unused_routes(self) -> None:
         while True:

@@ -86,6 +86,17 @@ class SimulatedIkeAdapter:
                 self._drop(known)
         return tuple(answers)
 
+    def may_install(self, client: ClientId) -> bool:
+        """False: a simulated IKE daemon queues no imports."""
+        return False
+
+    async def discard_imports(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Confirm at once: a simulated IKE daemon queues no imports."""
+        return (None,) * len(clients)
+
+    async def discard_unknown_imports(self) -> None:
+        """Do nothing: a simulated IKE daemon queues no imports."""
+
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         await self._begin("adopt")
         daemon, held = self._host.ike_daemon, []

@@ -35,6 +35,8 @@ Item = TypeVar("Item")
 
 IKE_TIMEOUT_S = 30.0
 """How long the IKE daemon may take for a batch. Its adapter gives up long before."""
+_LISTING_TIMEOUT_S = 120.0
+"""How long the IKE daemon may take for a call that lists all its clients."""
 KERNEL_TIMEOUT_S = 30.0
 """How long the kernel may take for a batch. The first SA of a cipher may load modules for seconds."""
 
@@ -68,6 +70,13 @@ class Backends:
         self._blocks: SharedUse[Pair] = SharedUse()
         self._changing_blocks = self.runtime.new_lock()
         """Keeps one client's unblock from reaching the kernel after another's block of the same traffic."""
+        self._pinned: SharedUse[Pair] = SharedUse()
+        """Blocks that stay in the kernel even if all users unblock them. See `abandoned_imports`."""
+        self._leftover: dict[Pair, None] = {}
+        """Blocks that were pinned when their last user unblocked them."""
+        self._inherited_blocks: dict[Pair, None] = {}
+        """Blocks of an earlier instance that no client has unblocked since they were unpinned."""
+        self.pins_inherited_blocks = False
         self._destinations: SharedUse[Destination] = SharedUse()
         self._routed: dict[ClientId, tuple[ClientRoute, ...]] = {}
         """The routes that gossipsa added, by client."""
@@ -279,7 +288,74 @@ class Backends:
                 for block in overruled:
                     self._blocks.drop(block)
                 unneeded[client] = (*released, *overruled)
+            for client, pairs in unneeded.items():
+                self._leftover.update(dict.fromkeys(filter(self._is_pinned, pairs)))
+                unneeded[client] = tuple([pair for pair in pairs if not self._is_pinned(pair)])
+                for pair in unneeded[client]:
+                    self._inherited_blocks.pop(_as_listed(pair), None)
             return await self.for_traffic(self.with_retries(self.kernel.unblock_outbound), unneeded)
+
+    def pin_blocks(self, client: ClientId) -> None:
+        """Keep a client's current blocks in the kernel until `unpin_blocks`, even for served clients."""
+        self._pinned.take(client, map(_as_listed, self._blocks.of(client)))
+
+    def unpin_blocks(self, client: ClientId) -> None:
+        """Let `remove_leftover_blocks` remove a client's pinned blocks."""
+        self._pinned.release(client)
+
+    async def pin_inherited_blocks(self) -> None:
+        """Pin the blocks of an earlier instance. Call before any other procedure. Raises KernelError."""
+        self._inherited_blocks = dict.fromkeys(await self.blocked_traffic())
+        self.pins_inherited_blocks = bool(self._inherited_blocks)
+
+    def unpin_inherited_blocks(self) -> None:
+        """Let clients unblock the blocks of an earlier instance."""
+        self.pins_inherited_blocks = False
+
+    def give_up_inherited_blocks(self) -> None:
+        """Let `remove_leftover_blocks` remove the inherited blocks that no client has unblocked."""
+        self._leftover |= self._inherited_blocks
+
+    def is_inherited_block(self, pair: Pair) -> bool:
+        """Tell whether an earlier instance blocked this traffic."""
+        return pair in self._inherited_blocks or (pair[0], None) in self._inherited_blocks
+
+    @property
+    def has_inherited_blocks(self) -> bool:
+        """True while a block of an earlier instance remains."""
+        return bool(self._inherited_blocks)
+
+    @property
+    def has_leftover_blocks(self) -> bool:
+        """True while the kernel may have a block that no client will unblock."""
+        return bool(self._leftover or self._inherited_blocks)
+
+    async def remove_leftover_blocks(self) -> None:
+        """Remove the leftover blocks that are no longer pinned. A block that a client uses is left to it."""
+        async with self._changing_blocks:
+            free = [pair for pair in self._leftover if not self._is_pinned(pair)]
+            used = set(map(_as_listed, self._blocks)) if free else set()
+            unused = [pair for pair in free if _as_listed(pair) not in used]
+            answers = await self._call(self.kernel.unblock_outbound, list(map(block_of, unused)))
+            refused = {pair for pair, answer in zip(unused, answers, strict=True) if answer is not None}
+            for pair in free:
+                if pair not in refused:
+                    del self._leftover[pair]
+                    self._inherited_blocks.pop(_as_listed(pair), None)
+
+    async def discard_unknown_imports(self) -> bool:
+        """Have the IKE daemon delete an earlier instance's imports. Return whether it has confirmed."""
+        try:
+            with self.runtime.fail_after(_LISTING_TIMEOUT_S):
+                await self.ike.discard_unknown_imports()
+        except (IkeDaemonError, trio.TooSlowError):
+            return False
+        return True
+
+    def _is_pinned(self, pair: Pair) -> bool:
+        return _as_listed(pair) in self._pinned or (
+            self.pins_inherited_blocks and self.is_inherited_block(pair)
+        )
 
     async def check_routes(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Return the clients whose traffic would bypass their SAs."""
@@ -406,6 +482,12 @@ class Backends:
             return (KernelError("the kernel did not answer in time", errno=errno.ETIMEDOUT),) * len(items)
         except KernelError as error:
             return (error,) * len(items)
+
+
+def _as_listed(pair: Pair) -> Pair:
+    """Return a block as the kernel lists it: a source that covers all addresses is no source."""
+    remote, local = pair
+    return pair if local is not None and local.length else (remote, None)
 
 
 def without(of_clients: Mapping[ClientId, Item], reasons: Iterable[ClientId]) -> dict[ClientId, Item]:

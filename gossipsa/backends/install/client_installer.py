@@ -12,6 +12,7 @@ from typing import Protocol
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import ImportClient
+from gossipsa.backends.install.abandoned_imports import AbandonedImports
 from gossipsa.backends.install.backends import Backends, Reasons, only, without
 from gossipsa.backends.install.client_parts import blocks_of, counters_in, sa_ids, sa_pairs
 from gossipsa.backends.install.packet_limits import lane_limit
@@ -76,6 +77,7 @@ class ClientInstaller:
         self._backends = backends
         self._guards = guards
         self._report = report
+        self.abandoned = AbandonedImports(backends)
         self._installed: dict[ClientId, None] = {}
         """Clients that are blocked until they have answered."""
         self._first_reasons: Reasons = {}
@@ -89,7 +91,7 @@ class ClientInstaller:
     async def install(self, batch: Sequence[InstallClient]) -> tuple[Input, ...]:
         """Block traffic, import the clients, then set limits and numbers. Roll back clients that fail."""
         states = {effect.client: effect.state for effect in batch}
-        reasons: Reasons = {}
+        reasons = await self.abandoned.in_the_way(states)
         limits: dict[ClientId, list[SetPacketLimit]] = {}
         numbers: dict[ClientId, list[SetNumbers]] = {}
         for effect in batch:
@@ -255,12 +257,16 @@ class ClientInstaller:
         )
 
     async def undo(self, states: States) -> None:
-        """Remove clients whose installation failed. They must still be blocked."""
+        """Remove clients whose installation failed. They must still be blocked.
+
+        If the IKE daemon may yet install a client's SAs, the block stays: see `abandoned_imports`.
+        """
         if not states:
             return
-        with self._backends.unfenced(states):
-            undeleted = await self._delete_sas(states)
-        reasons = await self._clear_away(states, undeleted)
+        with self.abandoned.rolling_back(states):
+            with self._backends.unfenced(states):
+                undeleted = await self._delete_sas(states)
+            reasons = await self._clear_away(states, undeleted)
         for client, reason in reasons.items():
             self._report(Report(event="undo-incomplete", client=client, detail=reason))
 
@@ -328,6 +334,7 @@ class ClientInstaller:
         unguarded = await backends.guard_departing(only(states, own), lasting=True)
         unguarded |= await backends.guard_departing(without(states, own), lasting=False)
         reasons, strangers = await backends.forget(states)
+        self.abandoned.note_removal(states)
         reasons |= await backends.delete_routes(states)
         # Before unblocking: a policy without its SA makes the kernel ask for a new one.
         reasons |= await backends.delete_policies(only(states, strangers))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Iterator
 from typing import Generic, TypeVar
 
 from gossipsa.identifiers import ClientId
@@ -48,6 +48,9 @@ class SharedUse(Generic[Thing]):
 
     def __contains__(self, thing: object) -> bool:
         return thing in self._users
+
+    def __iter__(self) -> Iterator[Thing]:
+        return iter(self._users)
 
     def __len__(self) -> int:
         return len(self._users)

@@ -119,6 +119,17 @@ class DirectInstall:
                 self._sas.pop(client, None)
         return tuple(answers)
 
+    def may_install(self, client: ClientId) -> bool:
+        """False: an import is over when its call returns."""
+        return False
+
+    async def discard_imports(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Confirm at once: an import is over when its call returns."""
+        return (None,) * len(clients)
+
+    async def discard_unknown_imports(self) -> None:
+        """Do nothing: an import is over when its call returns."""
+
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         """Track the clients whose SAs are all in the kernel, and return their IDs."""
         present = {sa.id for sa in await self._kernel.sas()}

@@ -24,6 +24,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavai
 from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
+from gossipsa.backends.strongswan.ha_sender import HaDelivery
 from gossipsa.backends.strongswan.ha_socket import HaSocket
 from gossipsa.backends.strongswan.import_plan import (
     delete_messages,
@@ -45,6 +46,8 @@ logger = logging.getLogger(__name__)
 _CONNECTIONS_POLL_S = 0.05
 _CHECKS_A_TURN = 50
 """How many clients to check before yielding to other tasks, at about 50 us each."""
+_NO_IKE_SA = IkeId(version=2, spis=IkeSpis(initiator=b"gossipsa", responder=b"no-such."), we_initiated=False)
+_NO_OPERATION = HaMessage(MessageType.IKE_DELETE, ((Attribute.IKE_ID, _NO_IKE_SA),))
 
 
 class Charon:
@@ -66,6 +69,8 @@ class Charon:
         self._activator = Activator(self._follower.sender)
         self._passive: set[ClientId] = set()
         """Clients that were imported but are not active yet."""
+        self._sent: set[ClientId] = set()
+        """Clients whose import may have been sent, even if it failed, until they are active or forgotten."""
         self._pools = AddressPools(
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
@@ -195,7 +200,7 @@ class Charon:
         async with self._follower.changing:
             answers = [_follow(each, self._table.adopt) for each in clients]
             numbers = [number for number, answer in enumerate(answers) if answer is None]
-            imported = await self._import([clients[number].state for number in numbers])
+            imported = await self._import([clients[number] for number in numbers])
             for number, answer in zip(numbers, imported, strict=True):
                 answers[number] = answer
                 if answer is None:
@@ -233,6 +238,7 @@ class Charon:
                 answers.append(failed.get(state.ike_sa.spis))
                 if answers[-1] is None:
                     self._passive.discard(each.client)
+                    self._sent.discard(each.client)
                     self._follower.take(message_id_message(state.ike_sa, each.message_id_initiator))
         self._report("activation", answers)
         return tuple(answers)
@@ -273,6 +279,7 @@ class Charon:
             states = {client: self._table.state(client) for client in clients}
             held = {client: state for client, state in states.items() if state is not None}
             self._passive.difference_update(clients)
+            self._sent.difference_update(clients)
             for client in held:
                 self._table.forget(client)
             messages = [
@@ -291,6 +298,37 @@ class Charon:
             None if client in held else ClientNotHeldError("charon does not have the client")
             for client in clients
         )
+
+    def may_install(self, client: ClientId) -> bool:
+        """Tell whether an import of this client may be in charon's HA socket, or in progress."""
+        return client in self._sent
+
+    async def discard_imports(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        """Delete abandoned imports, and wait until charon has processed the deletions."""
+        wanted = {sa.spis for each in clients for sa in each.state.ike_sas}
+        async with self._follower.changing:
+            try:
+                session = self._follower.session
+                await self._delete([one for each in clients for one in delete_messages(each.state)], session)
+                is_processed = await self._await_processed(session)
+                if not is_processed and not wanted.isdisjoint(await session.listing.ike_sas()):
+                    raise CharonUnavailableError("charon has not deleted an abandoned import yet")
+            except IkeDaemonError as error:
+                return (error,) * len(clients)
+        return (None,) * len(clients)
+
+    async def discard_unknown_imports(self) -> None:
+        """Let charon work off its HA socket, then delete untracked passive IKE_SAs. Raises IkeDaemonError."""
+        async with self._follower.changing:
+            session = self._follower.session
+            await self._await_processed(session)
+            unknown = [
+                sa
+                for sa in (await self._follower.list_all(session)).values()
+                if sa.ike_version == "2" and sa.state == PASSIVE and self._table.client_of(sa.spis) is None
+            ]
+            await self._delete(map(_delete_of, unknown), session)
+            await self._await_processed(session)
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         """Track clients that charon had before gossipsa started, and return those that it still has.
@@ -403,11 +441,13 @@ class Charon:
             message_bytes_max=self._settings.ha_message_bytes_max,
         )
 
-    async def _import(self, states: Sequence[ClientState]) -> Sequence[Answer]:
+    async def _import(self, clients: Sequence[ImportClient]) -> Sequence[Answer]:
+        states = [each.state for each in clients]
         try:
             session = self._follower.session
             wanted = {sa.connection for state in states for sa in state.ike_sas}
             connections = await self._loaded_connections(session, wanted)
+            self._sent.update(each.client for each in clients)
             return await self._importer.install(
                 states, means=self._means(session, connections), listing=session.listing
             )
@@ -472,6 +512,14 @@ class Charon:
         datagrams = encode_in_each(messages, session.wire_formats)
         # Deletions are idempotent, so they may be repeated.
         await self._follower.sender.send_until_read(datagrams)
+
+    async def _await_processed(self, session: CharonSession) -> bool:
+        """Wait until charon has processed all HA messages so far. Return False if its socket is not visible.
+
+        charon reads a message only after it has processed the previous one.
+        """
+        datagrams = encode_in_each((_NO_OPERATION,), session.wire_formats)
+        return await self._follower.sender.send_until_read(datagrams) is HaDelivery.READ
 
     def _report(self, what: str, answers: Sequence[Answer]) -> None:
         reasons = Counter(str(answer) for answer in answers if answer is not None)

@@ -27,6 +27,8 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
     ImportClient,
 )
+from gossipsa.backends.install.backends import Backends
+from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.listing import CharonListing
@@ -36,6 +38,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans
 from gossipsa.backends.strongswan.vici_codec import ViciMessage
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.inputs import ClientFailed
 from gossipsa.errors import ClientNotHeldError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
@@ -43,6 +46,7 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import SEGMENT_COUNT, RealCharon, connect, eventually, needs_charon
+from tests.daemon.recorders import RecordingKernel, install_of
 
 pytestmark = needs_charon
 
@@ -733,6 +737,56 @@ async def test_a_charon_that_hangs_counts_as_absent_until_it_answers(
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStarted(resumed=True))
         # Nothing that was given up meanwhile is left in it.
         assert list(await sa_states(gateway)) == [spis]
+
+
+@pytest.mark.parametrize("end", ["resumes", "restarts"])
+async def test_traffic_stays_blocked_while_a_stalled_charon_has_an_import_queued(
+    gateway: RealCharon, client: RealCharon, end: str
+) -> None:
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        _, state = await follower.only_client()
+        (newcomer,) = copies(state, 1)
+        # charon's ESP is in user space here, so the blocks go to a kernel in memory.
+        kernel = RecordingKernel()
+        installer = ClientInstaller(Backends(kernel, follower.charon), report=lambda _: None)
+        assert gateway.process is not None
+        # With a recent listing of connections, the import is sent without a question to charon.
+        await follower.charon._follower.look_at_configuration(follower.charon._follower.session)
+
+        gateway.process.send_signal(signal.SIGSTOP)
+        (answer,) = await installer.install([install_of(newcomer.client, newcomer.state)])
+        assert isinstance(answer, ClientFailed)
+        assert kernel.sad.blocked_traffic()
+        await installer.abandoned.settle()
+        assert kernel.sad.blocked_traffic()
+
+        if end == "resumes":
+            gateway.process.send_signal(signal.SIGCONT)
+        else:
+            await gateway.kill()
+            await gateway.start()
+
+        async def is_unblocked() -> bool:
+            await installer.abandoned.settle()
+            return not kernel.sad.blocked_traffic()
+
+        await eventually(is_unblocked)
+        assert newcomer.state.ike_sa.spis not in await sa_states(gateway)
+
+
+async def test_imports_of_an_earlier_instance_are_discarded(gateway: RealCharon, client: RealCharon) -> None:
+    held = held_socket()
+    await gateway.start()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        await connect(client, 0)
+        _, state = await follower.only_client()
+        assert await follower.charon.import_clients(copies(state, 2)) == (None, None)
+
+    async with beside(gateway, inherited=held) as follower:
+        await follower.charon.discard_unknown_imports()
+        assert list(await sa_states(gateway)) == [state.ike_sa.spis]
 
 
 async def test_our_own_restart_finds_the_clients_again(gateway: RealCharon, client: RealCharon) -> None:
