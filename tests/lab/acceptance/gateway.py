@@ -95,7 +95,7 @@ class Gateway:
 
         def has_systemd() -> bool:
             pids = init.read_text().split() if init.exists() else []
-            ready = [pid for pid in pids if Path(f"/proc/{pid}/root/run/systemd/private").exists()]
+            ready = [pid for pid in pids if os.path.exists(f"/proc/{pid}/root/run/systemd/private")]
             self._init_pid = min(map(int, ready), default=0)
             return bool(ready)
 
