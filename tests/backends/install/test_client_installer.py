@@ -588,3 +588,26 @@ async def test_block_that_one_client_needs_is_not_taken_away_for_another(
         nursery.start_soon(bench.backends.block, {coming: traffic_pairs(state)})
 
     assert not any(bench.sad.unblock_outbound(blocks)), "it is there, or nothing was refused"
+
+
+async def test_no_sa_is_imported_if_the_block_is_left_out_for_a_new_connection(monkeypatch) -> None:
+    bench = Bench()
+    old, state = bench.client(1)
+    live, _ = make_client(2)
+    block, add_sas, added = bench.backends.block, bench.kernel.add_sas, []
+
+    async def block_after_the_client_connects(blocks):
+        bench.backends.serve(live, state)
+        return await block(blocks)
+
+    async def record_sas(sas):
+        added.extend(sas)
+        return await add_sas(sas)
+
+    monkeypatch.setattr(bench.backends, "block", block_after_the_client_connects)
+    monkeypatch.setattr(bench.kernel, "add_sas", record_sas)
+
+    (outcome,) = await bench.installer.install([install_of(old, state)])
+
+    assert outcome.reason.startswith("in-use")
+    assert added == []
