@@ -152,6 +152,13 @@ class ConfigTable:
         except ValueError as error:
             raise self.error(key, str(error)) from None
 
+    def take_texts(self, key: str) -> tuple[str, ...]:
+        """A list of strings; none if the key is not there."""
+        texts = self.take(key, list, [])
+        if any(not isinstance(text, str) or "\0" in text for text in texts):
+            raise self.error(key, "must be a list of strings without NUL characters")
+        return tuple(texts)
+
     def take_addresses(self, key: str, default: tuple[IpAddress, ...]) -> tuple[IpAddress, ...]:
         if key not in self._left:
             return default
@@ -221,7 +228,7 @@ class ConfigTable:
         homes = [
             f"[{table}]" for table, keys in known.items() if table not in ("", self.path) and key in keys
         ]
-        if homes and not is_table:
+        if homes and not is_table and f"{key}s" not in known.get(self.path, ()):
             return f"is in the wrong place; move it into {' or '.join(homes)}"
         near = _nearest(key, known.get(self.path, ()))
         if near is None:

@@ -94,6 +94,8 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The failure zone in its mesh identity."""
     draining: bool = False
     """True while it is draining."""
+    failed_checks: int = 0
+    """How many of its `[track]` checks have failed."""
     address: str = ""
     """The address and port of its mesh port."""
     level: int = 0
@@ -196,6 +198,22 @@ class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.done} done, {self.waiting} waiting, {self.failed} failed, {self.a_second} a second"
 
 
+class TrackStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """One check of `[track]`."""
+
+    name: str
+    """The kind of check and its subject, such as `interface eth1` or `ping 10.0.0.1`."""
+    state: str
+    """`passing`; `failing` during its down delay; `failed`; or `recovering` during its up delay."""
+    problem: str = ""
+    """What is wrong, or was wrong if the check is recovering. The wording may change between versions."""
+
+    @property
+    def has_failed(self) -> bool:
+        """True from the end of the down delay to the end of the up delay."""
+        return self.state in ("failed", "recovering")
+
+
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one gateway."""
 
@@ -252,6 +270,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Virtual IPs that a client of this gateway currently shares with another client; at most 64."""
     address: str = ""
     """The address and port at which other gateways reach this gateway. Empty before version 0.3.0."""
+    tracked: tuple[TrackStatus, ...] = ()
+    """The checks of `[track]`."""
 
     @property
     def owned(self) -> int:

@@ -15,7 +15,7 @@ settings.load_profile("gossipsa")
 _PARALLEL, _ALONE, _VIRTUAL_TIME = "", "alone", "virtual_time"
 _MARKERS = {
     # These run daemons or kernels, so they run one at a time.
-    **dict.fromkeys(("backends/install", "backends/kernel", "backends/strongswan"), _ALONE),
+    **dict.fromkeys(("backends/install", "backends/kernel", "backends/strongswan", "backends/track"), _ALONE),
     **dict.fromkeys(("bench", "cli/demo", "daemon", "lab"), _ALONE),
     **dict.fromkeys(("daemon/doctor", "daemon/health", "daemon/settings"), _PARALLEL),
     # These never wait for a real clock, so their result does not depend on the load.

@@ -99,6 +99,15 @@ groups:
           summary: "{{ $labels.instance }} sees gateways down: {{ $value }}"
           description: "`gossipsa status` names them. A gateway that never returns is forgotten after 24 hours by default."
 
+      - alert: GossipsaTrackFailed
+        expr: gossipsa_track_failed == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          condition: track-failed
+          summary: "A tracked check has failed on {{ $labels.instance }}: {{ $labels.check }}"
+          description: "The gateway drains unless no other gateway is healthier. `gossipsa status` shows the problem."
+
       - alert: GossipsaFailoverStuck
         expr: gossipsa_health_condition{condition="failover-in-progress"} == 1
         for: 5m

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.asking import add_config, ask, ask_summary
+from gossipsa.core.drain import DrainReason
 from gossipsa.core.model.ineligible_reasons import summarise
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
@@ -20,6 +21,7 @@ _POLLS_BEFORE = 4
 _TIMEOUT_S = 60.0
 """About twenty times as long as the daemon needs to find that a client ignores the redirect."""
 _REMAINING_NAMED_MAX = 5
+_AUTOMATIC_REASONS = (DrainReason.IKE_DAEMON_MISSING.value, DrainReason.TRACK_FAILED.value)
 
 
 class Progress(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,10 +75,14 @@ def _drain(options: argparse.Namespace) -> None:
 
 def _undrain(options: argparse.Namespace) -> None:
     ask(options.config, "undrain")
+    status = msgspec.convert(ask_summary(options.config), GatewayStatus)
+    others = [why for why in status.draining_because if why in _AUTOMATIC_REASONS]
     if options.json:
-        _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=False)
-        return
-    print("This gateway is back in service: it can act as a standby and take over clients.")
+        _print_progress(status, draining=False)
+    elif others:
+        print(f"Your drain has ended, but this gateway stays drained, because {' and '.join(others)}.")
+    else:
+        print("This gateway is back in service: it can act as a standby and take over clients.")
 
 
 def _print_progress(status: GatewayStatus, *, draining: bool) -> None:

@@ -23,7 +23,14 @@ from gossipsa.cli.host_setup.plan import FilePlan, Plan, can_write, read_if_pres
 from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.survey import survey_host
-from gossipsa.cli.plan_view import advise_file, advise_steps, advise_survey, advise_warnings, dry_run_text
+from gossipsa.cli.plan_view import (
+    advise_file,
+    advise_steps,
+    advise_suggestions,
+    advise_survey,
+    advise_warnings,
+    dry_run_text,
+)
 from gossipsa.config_table import parse_endpoint
 from gossipsa.daemon.config import MESH_PORT, Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
@@ -128,6 +135,7 @@ def _init(arguments: argparse.Namespace) -> None:
         _apply(plan)
         print(_request(load_configuration(options.config), labels))
     advise_warnings(plan.warnings)
+    advise_suggestions(plan.suggestions)
     steps = _with_enrolment(plan, planned, is_member=joined == labels)
     if steps:
         advise_steps(steps)

@@ -73,7 +73,11 @@ def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
     return {
         "name": own.name,
         "state": "alive",
-        "remarks": ["this one", *(["draining"] if own.draining else [])],
+        "remarks": [
+            "this one",
+            *(["draining"] if own.draining else []),
+            *(["failed check"] if any(each.has_failed for each in own.tracked) else []),
+        ],
         "address": own.address or next(seen_at, None),
         "round_trip_ms": None,
         "version": actual_release(own.version),

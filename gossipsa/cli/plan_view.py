@@ -42,6 +42,12 @@ def advise_warnings(warnings: Sequence[str]) -> None:
         advise(*_hanging("warning: ", warning, indent=2))
 
 
+def advise_suggestions(suggestions: Sequence[str]) -> None:
+    """Show suggestions, which may have several lines."""
+    for suggestion in suggestions:
+        advise(*_hanging("suggestion: ", suggestion, indent=2))
+
+
 def advise_steps(steps: Sequence[str]) -> None:
     """Show numbered steps for the operator."""
     advise("next steps:")

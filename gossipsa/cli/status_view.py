@@ -33,6 +33,10 @@ def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | 
     yield from render_health(health or assess(status))
     yield heading("This gateway")
     yield from _this_gateway(status)
+    if status.tracked:
+        yield heading("Tracked checks")
+        checks = [(each.name, each.state, each.problem or _EMPTY) for each in status.tracked]
+        yield from table(("CHECK", "STATE", "PROBLEM"), checks)
     if status.members:
         yield heading("Other gateways")
         yield from members_table(status)
@@ -123,6 +127,8 @@ def state_of(member: MemberStatus) -> list[str]:
         remarks.append("flapping")
     if member.draining:
         remarks.append("draining")
+    if member.failed_checks:
+        remarks.append("failed check")
     if 0 < member.level < LEVEL:
         remarks.append("older release")
     remarks += [f"no {way}" for way in member.closed]

@@ -1,4 +1,4 @@
-"""Tracks whether this gateway must be drained: on the operator's request, or because its IKE daemon is down.
+"""Tracks whether this gateway must be drained: on request, for a failed check, or for lack of an IKE daemon.
 
 Without an IKE daemon the kernel keeps forwarding, but clients' rekeys go unanswered and the gateway cannot
 take clients over. After a grace period its clients are therefore switched over to their replicas, while the
@@ -15,6 +15,7 @@ class DrainReason(Enum):
 
     OPERATOR = "requested by the operator"
     IKE_DAEMON_MISSING = "the IKE daemon is down"
+    TRACK_FAILED = "a tracked check has failed"
 
 
 class Drain:
@@ -36,10 +37,17 @@ class Drain:
 
     def drain(self, *, draining: bool) -> None:
         """Record the operator's request to start or stop draining."""
-        if draining:
-            self._reasons[DrainReason.OPERATOR] = None
+        self._set(DrainReason.OPERATOR, applies=draining)
+
+    def track(self, *, has_failed: bool) -> None:
+        """Record the decision of `Tracker`. It leaves the other reasons as they are."""
+        self._set(DrainReason.TRACK_FAILED, applies=has_failed)
+
+    def _set(self, reason: DrainReason, *, applies: bool) -> None:
+        if applies:
+            self._reasons[reason] = None
         else:
-            self._reasons.pop(DrainReason.OPERATOR, None)
+            self._reasons.pop(reason, None)
 
     def ike_daemon_stopped(self, *, now_ns: int) -> None:
         """Start the grace period: the IKE daemon has died, or has not been seen since the start."""

@@ -40,9 +40,11 @@ from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.timers import earliest
+from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
+from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.sessions import Channel, Sessions
 
 _PLACEMENT_INTERVAL_NS = 1_000_000_000
@@ -87,6 +89,10 @@ class Gateway:
         self._counts: Counter[str] = Counter()
         self._own_metadata = OwnMetadata(settings)
         self._drain_state = Drain(absence_ns=settings.takeover.ike_daemon_absence_ns)
+        self._tracker = Tracker(self._outbox)
+        self._is_tracking = False
+        """True once the driver has reported results of checks."""
+        self._is_tracking_due = False
         sessions = Sessions(keyring=keyring, boot=boot, entropy=entropy)
         self._introductions = Introductions(
             keyring=keyring, own=settings.mesh_endpoint, entropy=entropy, outbox=self._outbox
@@ -182,6 +188,7 @@ class Gateway:
             replicator=replicator,
             store=store,
             clients=self._clients,
+            tracker=self._tracker,
         )
         self._housekeeping = self._schedule_housekeeping()
         self._placement_due_ns: int | None = None
@@ -230,6 +237,15 @@ class Gateway:
                 ),
                 Entry(self._contacts, {Step.TIMER: self._remember_contacts}),
                 Entry(self._drain_state, {Step.AFTER_TIMERS: self._drain_if_due}),
+                Entry(
+                    self._tracker,
+                    {
+                        Step.TIMER: self._tick_tracker,
+                        # A gateway's protocol level becomes known without a membership event.
+                        Step.EVERY_SECOND: self._tick_tracker,
+                        Step.PREPARE: self._apply_tracking,
+                    },
+                ),
                 Entry(self._own_metadata, {Step.EVERY_SECOND: self._advertise_load}),
                 Entry(
                     self._replica_set,
@@ -346,6 +362,9 @@ class Gateway:
             case inputs.DrainRequested(draining=draining):
                 self._drain_state.drain(draining=draining)
                 self._apply_drain_state(now_ns)
+            case inputs.TrackResults():
+                self._is_tracking = self._is_tracking_due = True
+                self._tracker.take(event, now_ns=now_ns)
             case inputs.IkeDaemonStopped():
                 self._clients.handle(event, now_ns=now_ns)
                 self._drain_state.ike_daemon_stopped(now_ns=now_ns)
@@ -447,6 +466,31 @@ class Gateway:
             case _:
                 self._is_about_clients = True
                 self._clients.hear(sender, message, now_ns=now_ns)
+
+    def _tick_tracker(self, *, now_ns: int) -> None:
+        self._tracker.tick(now_ns=now_ns)
+        self._is_tracking_due = True
+
+    def _apply_tracking(self, *, now_ns: int) -> None:
+        """Publish the state of the checks, and drain if another gateway is healthier."""
+        if not (self._is_tracking and (self._is_tracking_due or self._membership.has_news)):
+            return
+        self._is_tracking_due = False
+        tracker, was_draining = self._tracker, self._tracker.must_drain
+        failed, failing = tracker.failed, tracker.failing
+        others = [name for name in self._mesh.live() if name != self._swim.name]
+        tracker.note_others(sum(map(self._mesh.faults, others)))
+        # A gateway at level 1 would reject our whole metadata if it had the counts.
+        can_compare = all(self._mesh.level(name) > OLDEST_LEVEL for name in others)
+        if self._own_metadata.track(failed=failed * can_compare, failing=failing * can_compare):
+            self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
+        tracker.decide(filter(None, map(self._mesh.metadata, others)), can_compare=can_compare)
+        self._mesh.drains_for_faults = failed if tracker.must_drain else 0
+        if tracker.must_drain != was_draining:
+            self._is_about_clients = True
+            self._drain_state.track(has_failed=tracker.must_drain)
+            self._apply_drain_state(now_ns)
+            self._clients.service_addresses.review_now(now_ns=now_ns)
 
     def _apply_drain_state(self, now_ns: int) -> None:
         """Start or stop draining if the reasons have changed, and announce that to the mesh."""

@@ -23,6 +23,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
+from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import (
@@ -73,6 +74,7 @@ class Inspection:
         replicator: Replicator,
         store: RecordStore,
         clients: Clients,
+        tracker: Tracker | None = None,
     ) -> None:
         self._me = me
         self._keyring = keyring
@@ -80,6 +82,7 @@ class Inspection:
         self._mesh = mesh
         self._port = port
         self._drain_state = emptying
+        self._tracker = tracker
         self._replicator = replicator
         self._store = store
         self._clients = clients
@@ -233,6 +236,7 @@ class Inspection:
             address_clashes=self._clients.address_clashes,
             addresses=self._clients.service_addresses.statuses(now_ns=now_ns),
             address=str(self._swim.endpoint),
+            tracked=self._tracker.statuses() if self._tracker else (),
         )
 
     def _unprotected(self) -> dict[str, int]:
@@ -325,6 +329,7 @@ class Inspection:
         for member in self._swim.members.values():
             estimate_ns = self._swim.estimate_rtt_ns(self._me.gateway, member.name)
             identity = self._keyring.identity_of(member.name)
+            metadata = self._mesh.metadata(member.name)
             members.append(
                 MemberStatus(
                     name=member.name,
@@ -339,6 +344,7 @@ class Inspection:
                     site=self._keyring.site_of(member.name),
                     zone=self._keyring.zone_of(member.name),
                     draining=self._mesh.is_draining(member.name),
+                    failed_checks=metadata.failed_checks if metadata else 0,
                     address=str(member.endpoint),
                     level=self._mesh.level(member.name),
                     authority=identity.authority.hex() if identity else "",

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Literal
 
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.track.settings import TrackSettings, take_track
 from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.settings import (
@@ -46,6 +47,7 @@ IKE_NAT_PORT = 4500
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
 _DEFAULT_MEANS = AddressBackendSettings()
+_NO_TRACKING = TrackSettings()
 _TABLES = (
     "gateway",
     "mesh",
@@ -54,6 +56,7 @@ _TABLES = (
     "kernel",
     "replication",
     "takeover",
+    "track",
     "swim",
     "admin",
     "metrics",
@@ -138,6 +141,8 @@ class Configuration:
     """How this host attracts the traffic for the service addresses that it holds."""
     seed_names: tuple[SeedName, ...] = ()
     """The entries of `[mesh] seeds` that are DNS names. `gateway.seeds` has the addresses."""
+    track: TrackSettings = _NO_TRACKING
+    """The checks whose failure drains this gateway."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
@@ -220,7 +225,7 @@ def load_configuration(file: Path) -> Configuration:
         exclude=frozenset({"by", "command", "linked"}),
         linked=take_linked(addresses, service_addresses),
         by=addresses.take_choice("by", KINDS, "lan"),
-        command=_take_texts(addresses, "command"),
+        command=addresses.take_texts("command"),
     )
     settings = _take_gateway(
         gateway,
@@ -240,6 +245,7 @@ def load_configuration(file: Path) -> Configuration:
     metrics_listen = metrics.take_endpoint("listen") if "listen" in metrics else None
     metrics.end()
     log = _take_log(top.take_table("log"))
+    track = take_track(top.take_table("track"))
     top.end()
     return Configuration(
         file=file,
@@ -261,6 +267,7 @@ def load_configuration(file: Path) -> Configuration:
         log=log,
         address_means=address_means,
         seed_names=seed_names,
+        track=track,
     )
 
 
@@ -360,13 +367,6 @@ def _take_gateway(
         # All other fields were checked when they were read.
         key = "addresses.own" if error.key == "own" else "ike.addresses"
         raise ConfigurationError(f"{table.file}: {key}: {error.complaint}") from None
-
-
-def _take_texts(table: ConfigTable, key: str) -> tuple[str, ...]:
-    texts = table.take(key, list, [])
-    if any(not isinstance(text, str) or "\0" in text for text in texts):
-        raise table.error(key, "must be a list of strings without NUL characters")
-    return tuple(texts)
 
 
 def _take_service_addresses(table: ConfigTable) -> AddressSettings:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.track.settings import TrackSettings
 from gossipsa.core.model.settings import (
     AddressSettings,
     GatewaySettings,
@@ -63,6 +64,7 @@ KEYS: dict[str, dict[str, Source]] = {
     },
     "replication": fields_as_keys(ReplicationSettings),
     "takeover": fields_as_keys(TakeoverSettings),
+    "track": fields_as_keys(TrackSettings),
     "swim": {"profile": Source(GatewaySettings, "swim"), **fields_as_keys(SwimSettings)},
     "admin": {"socket": Source(Configuration, "admin_socket")},
     "metrics": {"listen": Source(Configuration, "metrics_listen")},

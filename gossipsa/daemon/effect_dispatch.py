@@ -15,6 +15,7 @@ from gossipsa.core.model.effects import (
     NoteClientNetworks,
     OpenStream,
     ProbeIke,
+    RecheckLinks,
     RememberCalledOwners,
     RememberMembers,
     RememberPins,
@@ -58,6 +59,7 @@ class EffectDispatch:
         hold_address: Callable[[AddressEffect], None] | None = None,
         hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
         note_networks: Callable[[NoteClientNetworks], None] = lambda _: None,
+        recheck_links: Callable[[], None] = lambda: None,
     ) -> None:
         self._mesh = mesh
         self._streams = streams
@@ -70,6 +72,7 @@ class EffectDispatch:
         self._hold_address = hold_address
         self._hear_gateway = hear_gateway
         self._note_networks = note_networks
+        self._recheck_links = recheck_links
         self._report = report
 
     def carry_out(self, effects: Sequence[Effect]) -> list[Input]:
@@ -111,6 +114,8 @@ class EffectDispatch:
                     self._hear_gateway(effect)
                 case NoteClientNetworks():
                     self._note_networks(effect)
+                case RecheckLinks():
+                    self._recheck_links()
                 case _:
                     assert isinstance(effect, SUBMITTED)
                     self._follow(effect)

@@ -639,6 +639,27 @@ _PLANNED_MOVES = (
         "undrained", "info", "stopped draining", "This gateway holds copies and takes clients over again."
     ),
     EventKind(
+        "track-failed",
+        "warning",
+        "has a failed check",
+        "A check of `[track]` has failed. The gateway drains if another gateway has fewer failed checks.",
+        action="Repair the link, route, host or service that the detail names.",
+    ),
+    EventKind(
+        "track-held-back",
+        "warning",
+        "keeps its clients: no gateway is healthier",
+        "A check of `[track]` has failed, but this gateway stays in service, because no other gateway has "
+        "fewer failed checks.",
+        action="Look for a fault that all gateways share. Clients may be without service.",
+    ),
+    EventKind(
+        "track-recovered",
+        "info",
+        "has a check that passes again",
+        "A failed check of `[track]` has passed for its whole up delay.",
+    ),
+    EventKind(
         "client-handed-over",
         "info",
         "was moved to {gateway} (planned)",

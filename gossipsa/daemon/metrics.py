@@ -145,6 +145,12 @@ def metric_families(
         _single("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
         _single("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),
         _single("draining", "1 while this gateway is draining.", int(status.draining)),
+        _family(
+            "track_failed",
+            "For each check of [track]: 1 from its failure until it has recovered.",
+            "check",
+            {each.name: int(each.has_failed) for each in status.tracked},
+        ),
         _single(
             "trust_list_version",
             "Version of the trust list that this gateway uses.",

@@ -112,6 +112,7 @@ class Reloader:
             leave_on_stop=wanted.leave_on_stop,
             log=wanted.log,
             metrics_listen=wanted.metrics_listen,
+            track=wanted.track,
         )
 
 

@@ -67,6 +67,7 @@ from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
 from gossipsa.daemon.takeover_progress import ProgressWatch
+from gossipsa.daemon.track_watch import TrackWatch
 from gossipsa.daemon.udp import MeshSocket, open_udp
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
@@ -132,6 +133,9 @@ class Service:
             tell=self._tell,
             report=log.report,
         )
+        self._track = TrackWatch(
+            lambda: self._reloader.configuration.track, reloaded=self._reloader.wait, tell=self._tell
+        )
         self._is_drained = is_drained(configuration.state_directory)
         self._renewed = read_renewed(configuration.state_directory)
         self._state = StateKeeper(configuration.state_directory, report=log.report)
@@ -179,6 +183,7 @@ class Service:
             hold_address=self._addresses.hold,
             hear_gateway=self._hear_gateway,
             note_networks=self._guards.note,
+            recheck_links=self._track.recheck_links,
         )
         self._loop = RunLoop(
             self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._read_clock
@@ -272,6 +277,7 @@ class Service:
             nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
+            await nursery.start(self._track.run)
             nursery.start_soon(self._seeds.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))

@@ -11,6 +11,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import trio
 from examples.demo.client import Client
 from examples.demo.client_states import invent_client
@@ -18,15 +19,18 @@ from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from examples.demo.traffic import ClientSockets, exchange_packets
 
 from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
+from gossipsa.cli.status_view import render_status
 from gossipsa.daemon.admin_client import ask_daemon
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.event_log import EventLog
+from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.daemon.main import open_ike_daemon
 from gossipsa.daemon.service import open_service
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
+from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
 
 CLIENTS = 6
@@ -64,6 +68,7 @@ class Host:
                 log=log,
                 counts=counts,
             ) as service:
+                self.reload = service.reload
                 await service.run(self._stop, task_status=task_status)
         lines.close()
         log.close()
@@ -301,3 +306,38 @@ async def test_metrics_of_a_running_gateway_can_be_read(tmp_path: Path) -> None:
 
 async def _true(condition: bool) -> bool:
     return condition
+
+
+async def test_a_failed_check_drains_a_gateway_until_a_reload_removes_it(tmp_path: Path) -> None:
+    async with running_mesh(tmp_path) as mesh:
+        owner, other = mesh.hosts[:2]
+        plain = owner.files.configuration.read_text()
+        track = '[track]\ncommand = ["/bin/false"]\ninterval_ms = 200\ntimeout_ms = 200\nfall = 2\n'
+        owner.files.configuration.write_text(f"{plain}\n{track}")
+        await owner.reload()
+
+        async def all_have_left() -> bool:
+            return mesh.moved_clients() == CLIENTS and not await owner.copies()
+
+        await until(all_have_left)
+        status = msgspec.convert(await owner.ask({"op": "status"}), GatewayStatus)
+        assert [(each.name, each.state) for each in status.tracked] == [("command /bin/false", "failed")]
+        text = "\n".join(render_status(status, all_clients=False))
+        assert "command /bin/false: exit status 1; the gateway is drained" in text
+        assert "undrain" not in text
+        seen = msgspec.convert(await other.ask({"op": "status"}), GatewayStatus)
+        assert "has 1 failed check, and takes over no clients" in [
+            each.cause for each in assess(seen).reasons
+        ]
+        assert 'gossipsa_track_failed{check="command /bin/false"} 1' in str(
+            list((await owner.ask({"op": "metrics"})).values())
+        )
+
+        owner.files.configuration.write_text(plain)
+        await owner.reload()
+
+        async def is_in_service() -> bool:
+            return not (await owner.ask({"op": "status"}))["draining"]
+
+        await until(is_in_service)
+        assert "restart-needed" not in owner.events.getvalue()

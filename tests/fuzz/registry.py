@@ -13,6 +13,7 @@ from tests.fuzz import (
     mesh_targets,
     setup_targets,
     ticket_targets,
+    track_targets,
     trust_targets,
 )
 from tests.fuzz.target import Target
@@ -29,6 +30,7 @@ def all_targets() -> dict[str, Target]:
         enrolment_targets,
         setup_targets,
         guard_targets,
+        track_targets,
         client_targets,
         ticket_targets,
     ):

@@ -56,6 +56,7 @@ OBJECTS: dict[type, str] = {
     Reason: "Health reason",
     status.GatewayStatus: "Gateway status",
     status.IdentityStatus: "Mesh identity",
+    status.TrackStatus: "Tracked check",
     status.MemberStatus: "Member",
     json_outputs.MemberRow: "Member row",
     status.ClientStatus: "Client",

@@ -38,6 +38,8 @@ _TABLES = {
     "kernel": "The SAs, policies and [routes](../client-routes.md) that gossipsa installs.",
     "replication": "How many copies of each client's state are kept, and on which gateways.",
     "takeover": "The timing of failover, planned moves and failback.",
+    "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
+    "healthier gateway. There are none by default. A reload applies all of these settings.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
     "a `profile`. The other settings override single values of that profile, and are rarely needed.",
     "admin": "The [admin socket](json.md#admin-socket).",
@@ -84,7 +86,15 @@ def _defaults() -> dict[type, object]:
         file.write_text(_SMALLEST_FILE)
         loaded = load_configuration(file)
     core = loaded.gateway
-    parts = (loaded, loaded.charon, loaded.xfrm, loaded.log, loaded.address_means, ClientSettings())
+    parts = (
+        loaded,
+        loaded.charon,
+        loaded.xfrm,
+        loaded.log,
+        loaded.address_means,
+        loaded.track,
+        ClientSettings(),
+    )
     return {type(part): part for part in (*parts, core, core.replication, core.takeover, core.addresses)}
 
 

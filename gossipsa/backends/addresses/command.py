@@ -7,22 +7,18 @@ address to an interface and removes it.
 
 from __future__ import annotations
 
-import errno
-import os
-import subprocess
 from collections.abc import Iterable
 
 import trio
 
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, interface_index
-from gossipsa.errors import GossipsaError, KernelError
+from gossipsa.backends.programs import run_program
+from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Epoch, IpAddress
 
 LOOPBACK = "lo"
 _FIRST_PAUSE_S = 0.5
 _LONGEST_PAUSE_S = 10.0
-_REASON_BYTES_MAX = 512
-_READ_BYTES = 4096
 
 
 class CommandFailedError(GossipsaError):
@@ -73,59 +69,10 @@ class CommandBackend:
         """Run the program, retrying with backoff. Raises CommandFailedError after the last attempt."""
         pause_s = _FIRST_PAUSE_S
         for attempt in range(1, self._attempts + 1):
-            reason = await self._run_once(arguments)
+            reason = await run_program((*self._command, *arguments), timeout_s=self._timeout_s)
             if reason is None:
                 return
             if attempt == self._attempts:
                 raise CommandFailedError(f"{self._command[0]} {' '.join(arguments)}: {reason}")
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
-
-    async def _run_once(self, arguments: tuple[str, ...]) -> str | None:
-        """Run the program once. Returns the reason for a failure, or None on success."""
-        try:
-            process = await trio.lowlevel.open_process(
-                [*self._command, *arguments],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                stderr=subprocess.PIPE,
-                start_new_session=True,
-            )
-        except OSError as error:
-            return error.strerror or str(error)
-        said = bytearray()
-        assert process.stderr is not None
-        try:
-            with trio.move_on_after(self._timeout_s) as limit:
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(_read, process.stderr, said)
-                    await process.wait()
-                    # A background child of the program may keep standard error open.
-                    nursery.cancel_scope.deadline = trio.current_time() + 0.1
-        finally:
-            _kill_all(process)
-            with trio.CancelScope(shield=True):
-                await process.wait()
-                await process.stderr.aclose()
-        if limit.cancelled_caught:
-            return f"timed out after {self._timeout_s:g} s"
-        if process.returncode == 0:
-            return None
-        text = said[-_REASON_BYTES_MAX:].decode("utf-8", "replace").strip()
-        return f"exit status {process.returncode}" + (f": {text}" if text else "")
-
-
-async def _read(stream: trio.abc.ReceiveStream, said: bytearray) -> None:
-    while chunk := await stream.receive_some(_READ_BYTES):
-        said += chunk
-        del said[:-_REASON_BYTES_MAX]
-
-
-def _kill_all(process: trio.Process) -> None:
-    """Kill the program's whole process group."""
-    try:
-        os.killpg(process.pid, 9)
-    except ProcessLookupError:
-        return
-    except PermissionError as error:
-        raise KernelError(f"cannot kill process {process.pid}", errno=error.errno or errno.EPERM) from None

@@ -71,6 +71,8 @@ class Plan:
 
     files: list[FilePlan] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    suggestions: list[str] = field(default_factory=list)
+    """Optional settings that suit this host. A suggestion may have several lines."""
     steps: list[str] = field(default_factory=list)
     """What the operator must do before gossipsa starts, in order. A step may have several lines."""
     last_steps: list[str] = field(default_factory=list)

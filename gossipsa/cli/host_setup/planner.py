@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
-from gossipsa.cli.host_setup import vrrp_plan
+from gossipsa.cli.host_setup import track_plan, vrrp_plan
 from gossipsa.cli.host_setup.charon_plan import WITHOUT_ROAMING, basic_settings, plan_charon
 from gossipsa.cli.host_setup.configuration_plan import plan_configuration
 from gossipsa.cli.host_setup.ha_cluster import refuse_ha_cluster
@@ -36,6 +36,7 @@ def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configur
         )
     plan.warnings += vrrp_plan.proposal(survey, configuration, options.command)
     plan.warnings += _frr_warnings(configuration)
+    plan.suggestions += track_plan.proposal(survey, configuration)
     if configuration.charon is not None:
         for_charon = preparations(survey, options, configuration)
         plan.files += for_charon.files

@@ -18,7 +18,7 @@ from gossipsa.backends.strongswan.charon_configuration import (
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
 from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
 from gossipsa.daemon.doctor.charon_facts import VICI_PATHS, CharonFacts, find_charon
-from gossipsa.daemon.doctor.interfaces import InterfaceAddress, read_interface_addresses
+from gossipsa.daemon.doctor.interfaces import InterfaceAddress, read_interface_addresses, read_routers
 from gossipsa.daemon.doctor.keepalived import Keepalived, find_keepalived
 from gossipsa.identifiers import IpAddress
 
@@ -50,6 +50,8 @@ class HostSurvey:
     """When the running charon started, in Unix time; None if its process is not visible."""
     installed_plugins: frozenset[str] | None = None
     """None if no plugin directory was found, as with a monolithic build."""
+    routers: tuple[tuple[IpAddress, str], ...] = ()
+    """The next hops of IPv4 routes, each with its interface."""
 
     @property
     def settings(self) -> Mapping[str, str]:
@@ -122,6 +124,7 @@ def survey_host(vici: Path | None = None) -> HostSurvey:
         addresses=addresses,
         keepalived=find_keepalived(addresses),
         files=files,
+        routers=read_routers(),
         charon=charon,
         why_no_charon="" if charon else complaints[0],
         is_charon_running=charon is not None or daemon is not None,

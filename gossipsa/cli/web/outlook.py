@@ -223,6 +223,8 @@ def _remarks(
         yield "serves this page"
         if status is not None and status.draining:
             yield "draining"
+        if status is not None and any(each.has_failed for each in status.tracked):
+            yield "failed check"
     else:
         yield from remarks_of(member)
     if member is None or member.state == "alive":

@@ -29,7 +29,7 @@ class PlannedPasses(AddressComponent):
 
     def heir(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For a drain: the first standby that could serve all clients of the address now."""
-        takers = self._takers.order(known.address)
+        takers = filter(self._peers.is_healthy_enough, self._takers.order(known.address))
         return next((name for name in takers if self._could_serve_all(known, name, now_ns)), None)
 
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
@@ -43,6 +43,8 @@ class PlannedPasses(AddressComponent):
         home = self._takers.homes().get(known.address)
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
+        if self._peers.faults(home) and home in self._alive_since_ns:
+            self._alive_since_ns[home] = now_ns
         wait_ns = self._takeover.return_after_ns << min(known.returns, _RETURNS_COUNTED_MAX)
         well_since_ns = self._alive_since_ns.get(home)
         is_well = well_since_ns is not None and now_ns - well_since_ns >= wait_ns

@@ -206,6 +206,10 @@ class ServiceAddresses(AddressComponent):
         """Start or stop draining. A draining gateway takes no address, and passes its own to standbys."""
         self._is_draining = draining
 
+    def review_now(self, *, now_ns: int) -> None:
+        """Bring the periodic review forward, so that a drain passes the addresses on at once."""
+        self._review_ns = now_ns
+
     def handle(self, event: AddressInput, *, now_ns: int) -> None:
         """Handle a report from the driver, or an operator's request."""
         match event:

@@ -63,3 +63,9 @@ class FailoverComponent:
         self._backlog = shared.backlog
         self._outbox = shared.outbox
         self._entropy = shared.entropy
+
+    @property
+    def _moves_at_once(self) -> int:
+        """How many switchovers may run. Clients without service are moved as fast as in a takeover."""
+        usual = self._settings.moves_at_once_max
+        return max(usual, self._settings.installs_at_once_max) if self._peers.is_evacuating() else usual

@@ -107,7 +107,7 @@ class PlannedMoves(FailoverComponent):
             return
         # New clients can still connect, until the operator stops directing them here.
         self._is_empty = False
-        room = 2 * self._settings.moves_at_once_max - len(self._handovers)
+        room = 2 * self._moves_at_once - len(self._handovers)
         first = self._drain_position if self._drain_position < len(self._replicator) else 0
         self._drain_position = first + LOOKED_AT_AT_ONCE
         for owned in islice(self._replicator.owned(), first, self._drain_position):
@@ -144,7 +144,8 @@ class PlannedMoves(FailoverComponent):
         )
 
     def _is_fit(self, holder: GatewayInstance) -> bool:
-        return self._peers.takes_clients(holder.gateway) and self._peers.holder(holder.gateway) == holder
+        name, peers = holder.gateway, self._peers
+        return peers.takes_clients(name) and peers.is_healthy_enough(name) and peers.holder(name) == holder
 
     def _return(self, now_ns: int) -> None:
         """Fail back one client whose home gateway is healthy, if there is one."""
@@ -187,7 +188,7 @@ class PlannedMoves(FailoverComponent):
             or self._advertised_addresses.moves_with_address(record)
         ):
             return None
-        if not self._peers.takes_clients(name):
+        if not self._peers.takes_clients(name) or self._peers.faults(name):
             self._back_since_ns[name] = now_ns
             return None
         return self._peers.holder(name) if now_ns - since_ns >= self._settings.return_after_ns else None

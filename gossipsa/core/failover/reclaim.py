@@ -58,7 +58,7 @@ class Reclaim(FailoverComponent):
     @property
     def has_room(self) -> bool:
         """True if another switchover or reclaim may start."""
-        return self._contexts.moving - self._contexts.counts[State.CHOSEN] < self._settings.moves_at_once_max
+        return self._contexts.moving - self._contexts.counts[State.CHOSEN] < self._moves_at_once
 
     # Deciding which clients to reclaim
 

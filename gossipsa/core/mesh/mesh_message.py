@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
@@ -17,6 +17,7 @@ from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, VERSION_MAX
 PROTOCOL_VERSION = 1
 """The version in `GatewayMetadata`. It must stay 1, because the first release does not replicate to gateways
 with another value. Features are negotiated in the handshake: see `wire.levels`."""
+_CHECKS_MAX = 65_535
 
 
 class Gossip(Value, frozen=True, tag=1):
@@ -31,6 +32,8 @@ class GatewayMetadata(Value, frozen=True):
     Its site and zone are in its mesh identity.
     """
 
+    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
+
     protocol_version: int
     capacity: int
     """The gateway's weight as a replica. With 0 it holds no copies."""
@@ -40,6 +43,16 @@ class GatewayMetadata(Value, frozen=True):
     """True while the gateway is drained. It then accepts no copies and no clients."""
     records: int = 0
     """Roughly how many copies it holds. Updated when the number changes by an eighth."""
+    failed_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
+    """How many of its `[track]` checks have failed. This field and the next are omitted if both are 0, or if
+    a live gateway is at level 1."""
+    failing_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
+    """How many more checks are failing, were failing a moment ago, or have no result yet."""
+
+    @property
+    def faults(self) -> int:
+        """How many checks are not known to be good."""
+        return self.failed_checks + self.failing_checks
 
 
 class OfferTrust(Value, frozen=True, tag=40):

@@ -28,6 +28,8 @@ class MeshView:
         self._keyring = keyring
         self._metadata: dict[GatewayName, tuple[bytes, GatewayMetadata | None]] = {}
         self._level_of: Callable[[GatewayName], int] = lambda _: LEVEL
+        self.drains_for_faults = 0
+        """While failed checks drain this gateway, their number; otherwise 0."""
 
     def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
         """Set the source of gateways' protocol levels, which are learned in handshakes."""
@@ -50,6 +52,16 @@ class MeshView:
         """Return True if a gateway announces that it is being drained."""
         metadata = self.metadata(name)
         return metadata is not None and metadata.draining
+
+    def faults(self, name: GatewayName) -> int:
+        metadata = self.metadata(name)
+        return metadata.faults if metadata else 0
+
+    def is_evacuating(self) -> bool:
+        return self.drains_for_faults > 0
+
+    def is_healthy_enough(self, name: GatewayName) -> bool:
+        return not self.drains_for_faults or self.faults(name) < self.drains_for_faults
 
     def is_live(self, name: GatewayName) -> bool:
         return self._swim.is_live(name)

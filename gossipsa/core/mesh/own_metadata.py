@@ -1,11 +1,11 @@
-"""The metadata that this gateway publishes: capacity, IKE addresses, drain state and number of records."""
+"""This gateway's published metadata: capacity, IKE addresses, drain state, records and failed checks."""
 
 from __future__ import annotations
 
 from gossipsa.core.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.identifiers import IpAddress
-from gossipsa.wire.codec import encode
+from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
 
 _RECORDS_UNTOLD_MAX = 64
 _RECORDS_UNTOLD_A_GATEWAY = 4
@@ -19,23 +19,34 @@ class OwnMetadata:
         self._ike_addresses = settings.ike_addresses
         self._is_draining = False
         self._records_told = 0
+        self._checks = (0, 0)
 
     def encoded(self) -> bytes:
         """Return the metadata as it is carried in this gateway's membership entry."""
-        return encode(
+        failed, failing = self._checks
+        return encode_at(
             GatewayMetadata(
                 protocol_version=PROTOCOL_VERSION,
                 capacity=self._settings.capacity,
                 ike_addresses=self._ike_addresses,
                 draining=self._is_draining,
                 records=self._records_told,
-            )
+                failed_checks=failed,
+                failing_checks=failing,
+            ),
+            LEVEL if failed or failing else OLDEST_LEVEL,
         )
 
     def drain(self, *, draining: bool) -> bool:
         """Set the drain state. Returns True if it changed."""
         is_news = draining != self._is_draining
         self._is_draining = draining
+        return is_news
+
+    def track(self, *, failed: int, failing: int) -> bool:
+        """Set the numbers of failed and failing checks. Returns True if they changed."""
+        is_news = (failed, failing) != self._checks
+        self._checks = (failed, failing)
         return is_news
 
     def serve_at(self, addresses: tuple[IpAddress, ...]) -> bool:

@@ -223,6 +223,14 @@ class NoteClientNetworks(Effect, frozen=True):
     state: ClientState
 
 
+class RecheckLinks(Effect, frozen=True):
+    """Another gateway has a new fault: query the tracked links now. A change comes as `TrackResults`.
+
+    Linux may hold back the notification of a lost carrier for a second. Without the query, this gateway would
+    look healthy meanwhile, and attract the clients of gateways that have the same fault.
+    """
+
+
 class DeleteUnusedRoutes(Effect, frozen=True):
     """Delete gossipsa's routes that no client needs: those that an earlier instance left for unknown
     clients."""
@@ -305,5 +313,5 @@ class Report(Effect, frozen=True):
     count: int = 1
 
 
-OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset({NoteClientNetworks})
+OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset({NoteClientNetworks, RecheckLinks})
 """Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

@@ -274,5 +274,26 @@ class DrainRequested(Input, frozen=True):
     draining: bool
 
 
+class TrackResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest result of one check of `[track]`."""
+
+    name: str
+    problem: str
+    """Empty if the check passes."""
+    down_delay_ns: int
+    """How long the check must fail before it counts as failed."""
+    up_delay_ns: int
+    """How long it must then pass before it counts as recovered."""
+
+
+class TrackResults(Input, frozen=True):
+    """The results of all checks, whenever one changes.
+
+    A driver with checks sends this right after `Started`, with a problem for each check that has not run yet.
+    """
+
+    results: tuple[TrackResult, ...]
+
+
 class LeaveRequested(Input, frozen=True):
     """The operator stops this daemon permanently. The core announces that it leaves the mesh."""

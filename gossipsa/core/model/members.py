@@ -19,6 +19,15 @@ class Members(Protocol):
     def is_draining(self, name: GatewayName) -> bool:
         """True if a gateway, or this one, announces that it is being drained."""
 
+    def faults(self, name: GatewayName) -> int:
+        """Return how many of a gateway's `[track]` checks have failed or are failing."""
+
+    def is_evacuating(self) -> bool:
+        """True while failed checks drain this gateway. Its clients are presumably without service."""
+
+    def is_healthy_enough(self, name: GatewayName) -> bool:
+        """False if failed checks drain this gateway, and the named one has at least as many faults."""
+
     def is_live(self, name: GatewayName) -> bool:
         """True if a gateway is alive or suspected, as opposed to failed or left."""
 

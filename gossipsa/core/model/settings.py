@@ -106,7 +106,8 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     """How many clients a standby installs or redirects at the same time; 1 to 4096. A client that stays
     silent while later ones answer is retried without counting towards this limit."""
     moves_at_once_max: int = 16
-    """How many planned moves run at the same time during a drain or failback; 1 to 1024."""
+    """How many planned moves run at the same time during a drain or failback; 1 to 1024. A drain for a
+    failed check of `[track]` uses `installs_at_once_max` if that is higher."""
     ike_daemon_absence_ns: int = 10_000 * _MS
     """If charon dies and is not back after this time, the gateway drains itself and takes over no clients
     until charon returns; 500 ms to 1 h, or 0 for never. Keep it well above the time that a restart of charon

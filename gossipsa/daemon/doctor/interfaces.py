@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import socket
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
@@ -59,6 +60,16 @@ def read_interface_addresses() -> tuple[InterfaceAddress, ...]:
             InterfaceAddress(address=each.address, interface=name, has_default_route=name in defaults)
         )
     return tuple(sorted(found, key=lambda one: (not one.has_default_route, one.address.version)))
+
+
+def read_routers() -> tuple[tuple[IpAddress, str], ...]:
+    """The next hops of the IPv4 routes in the main table, each with its interface."""
+    found = (
+        (ip_address(int(line[2], 16).to_bytes(4, sys.byteorder)), line[0])
+        for line in _lines(_ROUTES)[1:]
+        if len(line) > 2 and int(line[2], 16)
+    )
+    return tuple(dict.fromkeys(found))
 
 
 def read_interface_ids() -> frozenset[int]:

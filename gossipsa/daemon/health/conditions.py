@@ -47,6 +47,8 @@ class Condition(StrEnum):
     """Two clients have the same virtual IP."""
     CHECK_PROBLEM = "check-problem"
     """Another check of `gossipsa doctor` found a problem."""
+    TRACK_FAILED = "track-failed"
+    """A check of `[track]` has failed on a gateway."""
     NOT_CHECKED = "not-checked"
     """Something that failover depends on could not be checked."""
     GATEWAY_SUSPECTED = "gateway-suspected"
@@ -92,6 +94,7 @@ _DEGRADED = frozenset(
         Condition.ADDRESS_UNPROTECTED,
         Condition.VIRTUAL_IP_CONFLICT,
         Condition.CHECK_PROBLEM,
+        Condition.TRACK_FAILED,
         Condition.NOT_CHECKED,
     }
 )

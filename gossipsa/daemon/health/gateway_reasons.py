@@ -82,6 +82,7 @@ def own_reasons(status: GatewayStatus) -> Iterator[Reason]:
         )
     if not reachable_peers(status):
         yield _no_standby(status)
+    yield from _track_reasons(status)
     if DrainReason.IKE_DAEMON_MISSING.value in status.draining_because:
         yield reason(
             Condition.GATEWAY_FAULT,
@@ -90,10 +91,31 @@ def own_reasons(status: GatewayStatus) -> Iterator[Reason]:
             "charon is not running, so gossipsa is moving the clients to other gateways",
             "start strongSwan there; the gateway then accepts clients again",
         )
-    elif status.draining:
+    elif status.draining and status.draining_because != (DrainReason.TRACK_FAILED.value,):
         cause = f"draining: {plural(status.owned, 'client')} left, {status.moving} being moved"
         cause = cause if status.owned or status.moving else "drained: it takes over no clients"
         yield reason(Condition.DRAINING, Check.MESH, name, cause, _UNDRAIN)
+
+
+def _track_reasons(status: GatewayStatus) -> Iterator[Reason]:
+    is_drained = DrainReason.TRACK_FAILED.value in status.draining_because
+    if not is_drained:
+        outcome = "this does not drain the gateway, because no other one is healthier"
+    elif status.owned:
+        outcome = f"draining, {plural(status.owned, 'client')} left"
+    else:
+        outcome = "the gateway is drained"
+    for check in status.tracked:
+        if check.state == "failed":
+            cause = f"{check.name}: {check.problem}; {outcome}"
+            remedy = "repair it; the check then recovers by itself"
+        elif check.state == "recovering":
+            cause = f"{check.name} passes again, but not yet for long enough"
+            cause += f"; {outcome}" if is_drained else ""
+            remedy = "wait for `[track] up_delay_ms`, or longer if the check has failed repeatedly"
+        else:
+            continue
+        yield reason(Condition.TRACK_FAILED, Check.MESH, status.name, cause, remedy)
 
 
 def _no_standby(status: GatewayStatus) -> Reason:

@@ -146,7 +146,15 @@ def status_reasons(
     yield from stranded_reasons(statuses)
     answering = {status.name for status in statuses}
     for member in peers(statuses[0]):
-        if member.draining and member.state in UP_STATES and member.name not in answering:
+        if member.state not in UP_STATES or member.name in answering:
+            continue
+        if member.failed_checks:
+            cause = f"has {plural(member.failed_checks, 'failed check')}"
+            cause += ", and takes over no clients" if member.draining else ""
+            yield reason(
+                Condition.TRACK_FAILED, Check.MESH, member.name, cause, "run `gossipsa status` there"
+            )
+        elif member.draining:
             remedy = "run `gossipsa undrain` there when the maintenance is finished"
             cause = "drained or draining: it takes over no clients"
             yield reason(Condition.DRAINING, Check.MESH, member.name, cause, remedy)

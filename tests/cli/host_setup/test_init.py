@@ -227,3 +227,14 @@ def test_pool_of_ipsec_conf_is_found(gateway: Gateway, written: str, network: st
     said = gateway.init("--pool clients=10.10.11.0/24")
     assert f"replace {written} with %clients in `rightsourceip=` (conn vpn)" in said
     assert "firewall and NAT rules" in said
+
+
+def test_checks_are_proposed_until_some_are_configured(gateway: Gateway) -> None:
+    subprocess.run(["ip", "route", "add", "10.8.0.0/16", "via", "10.0.0.1"], check=True)
+    said = gateway.init("--listen 192.0.2.10")
+    lines = ["[track]", 'interfaces = ["lan"]', 'ping = ["10.0.0.1"]']
+    assert all(line in said for line in lines), said
+    assert not gateway.configuration.track.has_any
+    gateway.config.write_text("\n".join([gateway.config.read_text(), *lines, ""]))
+    assert gateway.configuration.track.interfaces == ("lan",)
+    assert "[track]" not in gateway.init()

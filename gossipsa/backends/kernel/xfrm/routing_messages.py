@@ -27,6 +27,8 @@ FAMILIES = {4: AF_INET, 6: AF_INET6}
 
 _PROTOCOL_KERNEL = 2
 _NLM_F_EXCL = 0x200
+_RTM_GETLINK = 18
+_RTNH_F_LINKDOWN = 0x10
 _RTM_NEWLINK, _RTM_NEWRULE, _RTM_DELRULE, _RTM_GETRULE = 16, 32, 33, 34
 _FRA_SRC, _FRA_IIFNAME, _FRA_PRIORITY, _FRA_SUPPRESS_PREFIXLEN, _FRA_TABLE, _FRA_PROTOCOL = (
     2,
@@ -77,6 +79,8 @@ class TableRoute(NamedTuple):
     """The preferred source address."""
     gateway: IpAddress | None = None
     protocol: int = PROTOCOL_STATIC
+    is_link_down: bool = False
+    """True if the kernel reports that no next hop has a carrier."""
 
 
 def any_source(version: int) -> Network:
@@ -160,7 +164,7 @@ def encode_route_match(address: IpAddress) -> bytearray:
 
 def decode_route(buffer: memoryview, start: int, end: int) -> TableRoute:
     """Decode a route of a dump or a lookup. Raises NetlinkFormatError."""
-    (family, bits, _, _, table, protocol, *_), attributes = _decode(buffer, start, end)
+    (family, bits, _, _, table, protocol, *_, flags), attributes = _decode(buffer, start, end)
     source, gateway = (
         _network(family, attributes[kind], None).network_address if kind in attributes else None
         for kind in (_RTA_PREFSRC, _RTA_GATEWAY)
@@ -173,6 +177,7 @@ def decode_route(buffer: memoryview, start: int, end: int) -> TableRoute:
         source=source,
         gateway=gateway,
         protocol=protocol,
+        is_link_down=bool(flags & _RTNH_F_LINKDOWN),
     )
 
 
@@ -184,6 +189,19 @@ def encode_device(name: str, kind: str, *, mtu: int, is_new: bool) -> bytearray:
         attributes.append((_IFLA_LINKINFO, _pack([(_IFLA_INFO_KIND, kind.encode())])))
     header = _IFINFOMSG.pack(0, 0, 0, flags, flags)
     return _encode(_RTM_NEWLINK, header, attributes, NLM_F_CREATE | _NLM_F_EXCL if is_new else 0)
+
+
+def encode_link_query(name: str) -> bytearray:
+    """Ask for the device with this name."""
+    return _encode(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, 0, 0, 0), [(_IFLA_IFNAME, name.encode() + b"\0")])
+
+
+def decode_link_flags(buffer: memoryview, start: int, end: int) -> int:
+    """Decode the IFF_ flags of a device. Raises NetlinkFormatError."""
+    if end - start < _IFINFOMSG.size:
+        raise NetlinkFormatError("link message is truncated")
+    flags: int = _IFINFOMSG.unpack_from(buffer, start)[3]
+    return flags
 
 
 def _pack(attributes: Attributes) -> bytes:

@@ -1,0 +1,65 @@
+"""Runs an operator's program without a shell, and within a time limit."""
+
+from __future__ import annotations
+
+import errno
+import os
+import subprocess
+from collections.abc import Sequence
+
+import trio
+
+from gossipsa.errors import KernelError
+
+_REASON_BYTES_MAX = 512
+_READ_BYTES = 4096
+
+
+async def run_program(command: Sequence[str], *, timeout_s: float) -> str | None:
+    """Run a program once. Returns the reason for a failure, or None on success."""
+    try:
+        process = await trio.lowlevel.open_process(
+            list(command),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+        )
+    except OSError as error:
+        return error.strerror or str(error)
+    said = bytearray()
+    assert process.stderr is not None
+    try:
+        with trio.move_on_after(timeout_s) as limit:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(_read, process.stderr, said)
+                await process.wait()
+                # A background child of the program may keep standard error open.
+                nursery.cancel_scope.deadline = trio.current_time() + 0.1
+    finally:
+        _kill_all(process)
+        with trio.CancelScope(shield=True):
+            await process.wait()
+            await process.stderr.aclose()
+    if limit.cancelled_caught:
+        return f"timed out after {timeout_s:g} s"
+    if process.returncode == 0:
+        return None
+    text = said[-_REASON_BYTES_MAX:].decode("utf-8", "replace").strip()
+    return f"exit status {process.returncode}" + (f": {text}" if text else "")
+
+
+async def _read(stream: trio.abc.ReceiveStream, said: bytearray) -> None:
+    while chunk := await stream.receive_some(_READ_BYTES):
+        said += chunk
+        del said[:-_REASON_BYTES_MAX]
+
+
+def _kill_all(process: trio.Process) -> None:
+    """Kill the program's whole process group."""
+    try:
+        os.killpg(process.pid, 9)
+    except ProcessLookupError:
+        return
+    except PermissionError as error:
+        raise KernelError(f"cannot kill process {process.pid}", errno=error.errno or errno.EPERM) from None
