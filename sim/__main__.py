@@ -29,6 +29,7 @@ from sim.speed import measure
 from sim.standard import draw_schedule, run_schedule
 from sim.tickets.campaign import draw_ticket_schedule
 from sim.timeline import LEGEND, Timeline, draw_timeline
+from sim.tracking.campaign import draw_tracking_schedule
 from sim.virtual_clock import SECOND_NS
 
 
@@ -79,6 +80,7 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--tickets", action="store_true", help="clients store tickets, and gateways keep few copies or none"
     )
+    parser.add_argument("--tracking", action="store_true", help="checks that the gateways track fail")
     parser.add_argument(
         "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
     )
@@ -128,6 +130,8 @@ def _run_campaign(options: argparse.Namespace) -> int:
     draw = draw_ticket_schedule if options.tickets else draw_schedule
     if options.service_addresses:
         draw = draw_service_schedule
+    if options.tracking:
+        draw = draw_tracking_schedule
     failed = campaign(
         options.seeds,
         jobs=options.jobs,

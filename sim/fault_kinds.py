@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from types import MappingProxyType
 
@@ -19,6 +20,7 @@ from sim.install.step_faults import PROCEDURES, Interruption
 from sim.network import ALL_TRAFFIC, Traffic, Weather
 from sim.scenarios.scenario import WARM_UP_NS
 from sim.schedule import Fault, Schedule, ScheduleError
+from sim.tracking.checks import CHECKS
 from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
 
 Words = tuple[str, ...]
@@ -162,6 +164,15 @@ def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     procedure = random.choice(list(PROCEDURES))
     step = random.randint(1, PROCEDURES[procedure].steps)
     return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
+
+
+def _breakage(random: Random, gateways: Sequence[str], _: Sequence[str]) -> Words:
+    names = random.choice(([random.choice(gateways)], _some(random, gateways), gateways))
+    return (",".join(names), random.choice(list(CHECKS)))
+
+
+def _flapping(random: Random, gateways: Sequence[str], clients: Sequence[str]) -> Words:
+    return (*_breakage(random, gateways, clients), str(random.choice((100, 600, 1_500))))
 
 
 # Injecting faults.
@@ -324,6 +335,28 @@ def _drain(scene: Scene, words: Words, lasts_ns: int) -> None:
         scene.cluster.clock.after(lasts_ns, lambda: scene.faults.undrain(name))
 
 
+def has_tracking(schedule: Schedule) -> bool:
+    """True if the gateways track checks, because the schedule makes some fail."""
+    return any(fault.kind in ("break", "flap") for fault in schedule.faults)
+
+
+def _break(scene: Scene, words: Words, lasts_ns: int) -> None:
+    gateways, check = words
+    if check not in CHECKS:
+        raise ValueError(f"the check must be one of {', '.join(CHECKS)}")
+    for name in _names(scene, gateways):
+        scene.faults.break_check(name, check, lasts_ns)
+
+
+def _flap(scene: Scene, words: Words, lasts_ns: int) -> None:
+    """Break and repair a check in turns, each for the given time."""
+    turn_ns = int(words[2]) * MILLISECOND_NS
+    _break(scene, words[:2], min(turn_ns, lasts_ns))
+    for start_ns in range(2 * turn_ns, lasts_ns, 2 * turn_ns):
+        again = partial(_break, scene, words[:2], min(turn_ns, lasts_ns - start_ns))
+        scene.cluster.clock.after(start_ns, again)
+
+
 def _refuse(faults: Faults, name: str, words: Words, _: int) -> None:
     operation, error, requests = words
     faults.refuse(name, _REFUSABLE[operation], getattr(errno, error), int(requests))
@@ -458,6 +491,9 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         # Drawn from a random stream of their own, by `draw_schedule`.
         "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
         "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
+        # Drawn only by sim/tracking/campaign.py.
+        "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),
+        "flap": FaultKind(weight=0, lasts_ms=(2_000, 9_000), draw=_flapping, inflict=_flap),
         # Drawn only by sim/tickets/campaign.py.
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
         # Drawn only by sim/addresses/campaign.py.

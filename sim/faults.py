@@ -210,6 +210,18 @@ class Faults:
             if host.process is not None:
                 host.process.feed(inputs.DrainRequested(draining=False))
 
+    def break_check(self, name: str, check: str, duration_ns: int) -> None:
+        """What one of a gateway's checks tests is broken for that time. Clients' traffic is unaffected."""
+        checks = self._host(name).checks
+        assert checks is not None
+
+        def change(*, is_broken: bool) -> None:
+            checks.change(check, is_broken=is_broken)
+            self._tell(f"{check}-{'broken' if is_broken else 'repaired'}", name)
+
+        change(is_broken=True)
+        self._cluster.clock.after(duration_ns, partial(change, is_broken=False))
+
     def burst(self, client: str, packets: int) -> None:
         """Every gateway that has an SA for the client uses up so many sequence numbers at once."""
         known = self._cluster.clients.get(client)

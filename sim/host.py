@@ -47,6 +47,7 @@ from sim.observations import (
 )
 from sim.process import Process
 from sim.trace import Trace
+from sim.tracking.checks import TrackedChecks
 from sim.virtual_clock import MICROSECOND_NS, SECOND_NS, VirtualClock
 
 COUNTER_INTERVAL_NS = SECOND_NS
@@ -118,6 +119,8 @@ class Host:
         """The owners whose clients this gateway has redirected, as stored on disk."""
         self.is_drained = False
         """Whether the gateway is drained, as stored on disk."""
+        self.checks: TrackedChecks | None = None
+        """None unless the schedule makes checks fail."""
         self._world = world
         self._trace = trace
         self._random_stream = random_stream
@@ -197,6 +200,8 @@ class Host:
             process.pause()
         self._broke("gossipsa-started")
         process.feed(inputs.Started())
+        if self.checks is not None:
+            self.checks.start()
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None:
@@ -207,6 +212,15 @@ class Host:
                 if known.told is None:
                     self.client_changed(known)
         self._read_counters_every(process)
+
+    def track(self) -> None:
+        """Configure checks. Must be called before the host is first powered on."""
+
+        def tell(results: inputs.TrackResults) -> None:
+            if self.process is not None:
+                self.process.feed(results)
+
+        self.checks = TrackedChecks(self.clock, self.random_stream("checks"), tell)
 
     def kill_process(self) -> None:
         """Kill gossipsa only."""

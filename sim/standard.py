@@ -20,6 +20,7 @@ from sim.fault_kinds import (
     copies_beside_tickets,
     draw_fault,
     has_service_addresses,
+    has_tracking,
     inflict,
     returns_after_ns,
 )
@@ -28,6 +29,7 @@ from sim.scenarios.scenario import Outcome, Scenario, Stage, run
 from sim.schedule import Fault, Schedule
 from sim.tickets.checkers import watch_keys
 from sim.tickets.cluster import TicketCluster
+from sim.tracking.checkers import watchers_for
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 FAULTS_MS = 12_000
@@ -111,6 +113,8 @@ def run_schedule(
         cluster = replace(cluster, replication=ReplicationSettings(replicas=copies))
         watchers = (*planted.get("make_watchers", ()), watch_keys)
         planted = {"make_cluster": TicketCluster, **planted, "make_watchers": watchers}
+    if has_tracking(schedule):
+        planted = {**planted, "make_watchers": (*planted.get("make_watchers", ()), *watchers_for(schedule))}
     scenario = Scenario(
         name="standard",
         summary=str(schedule),
@@ -143,6 +147,9 @@ def _at_the_worst_moment(random: Random, death: Fault, gateways: list[str], clie
 def _script(schedule: Schedule) -> Callable[[Stage], None]:
     def arrange(stage: Stage) -> None:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
+        if has_tracking(schedule):
+            for host in stage.cluster.hosts.values():
+                host.track()
 
         def inflicting(fault: Fault) -> Callable[[], None]:
             return lambda: inflict(scene, fault)

@@ -74,6 +74,15 @@ class Host:
     def has_left(self, name: GatewayName) -> bool:
         return False
 
+    def faults(self, name: GatewayName) -> int:
+        return 0
+
+    def is_evacuating(self) -> bool:
+        return False
+
+    def is_healthy_enough(self, name: GatewayName) -> bool:
+        return True
+
     def takes_clients(self, name: GatewayName) -> bool:
         return self.is_alive(name)
 

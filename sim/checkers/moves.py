@@ -9,6 +9,7 @@ from sim.checkers.servability import has_another_ike_sa, is_ignored
 from sim.cluster import Cluster
 from sim.network import MESH_TRAFFIC, Traffic
 from sim.observations import ClientConnected, ClientDismissed, ClientMoved, FaultInjected, Observation
+from sim.tracking.checks import CHECKS
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 _AFTERMATH_NS = 20 * SECOND_NS
@@ -18,6 +19,7 @@ _ALL_STARTED_NS = 3 * SECOND_NS
 _ANSWER_NS = 100 * MILLISECOND_NS
 _QUESTIONS_NS = SECOND_NS
 """Liveness probes are sent within this time before a gateway's clients are moved."""
+_DRAINING_FAULTS = frozenset({"draining", *(f"{check}-broken" for check in CHECKS)})
 _LOSS_TOLERATED = 0.1
 """With more loss, every liveness probe to a running IKE daemon may be lost during one takeover."""
 
@@ -35,7 +37,7 @@ class _PlannedMoves:
         self._drained: set[str] = set()
 
     def observe(self, observation: Observation) -> None:
-        if isinstance(observation, FaultInjected) and observation.fault == "draining":
+        if isinstance(observation, FaultInjected) and observation.fault in _DRAINING_FAULTS:
             self._drained.add(observation.node)
 
     def covers(self, move: ClientMoved) -> bool:

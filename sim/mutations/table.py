@@ -9,8 +9,9 @@ from functools import partial
 from sim.mutations.catalogue import MUTATIONS
 from sim.mutations.mutation import Finding, search
 from sim.tickets.planted_bugs import PLANTED_BUGS
+from sim.tracking.planted_bugs import PLANTED_BUGS as TRACKING_BUGS
 
-_BY_NAME = {mutation.name: mutation for mutation in (*MUTATIONS, *PLANTED_BUGS)}
+_BY_NAME = {mutation.name: mutation for mutation in (*MUTATIONS, *PLANTED_BUGS, *TRACKING_BUGS)}
 _say = partial(print, flush=True)
 
 

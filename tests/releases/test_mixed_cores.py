@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.gateway import Gateway
+from sim.checkers import Checker, Patience
 from sim.process import Core
+from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
 from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore
 from tests.releases.earlier_release import BEFORE, FIRST, NoHistoryError
@@ -43,3 +45,27 @@ def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, core
 
     outcome = run_schedule(draw_schedule(seed), seed, make_core=make_core)
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+
+
+@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
+def test_an_earlier_release_sees_a_failed_check_as_a_drain(earlier: type[EarlierCore]) -> None:
+    def make_core(**arguments: object) -> Core:
+        core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return core
+
+    seen = set()
+
+    class Looking(Checker):
+        def sample(self) -> None:
+            if "g2" in (statuses := self.cluster.statuses()):
+                seen.update(member.draining for member in statuses["g2"].members if member.name == "g1")
+
+    outcome = run_schedule(
+        parse_schedule("g2 c1; 0 break g1 link +3000"),
+        1,
+        make_core=make_core,
+        make_watchers=(lambda cluster: Looking(cluster, Patience()),),
+    )
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    assert seen == {False, True}
+    assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == "g2"

@@ -1,0 +1,1 @@
+"""Health tracking in the simulator: checks that fail, their campaign, checkers and planted bugs."""
