@@ -175,11 +175,12 @@ class Laboratory:
             charon.wait_ready()
         self.timeline.note("lab", "gateways accept clients")
 
-    def start_gossipsa(self, *, replicas: int = 2, **takeover: int) -> None:
+    def start_gossipsa(self, *, replicas: int = 2, more: str = "", **takeover: int) -> None:
         """Start the daemon on every gateway and wait until each sees all others.
 
         Args:
             replicas: copies of each client.
+            more: further tables of the configuration.
             takeover: settings of that table of the configuration that are not to have their defaults.
         """
         configurations = write_configurations(
@@ -191,8 +192,9 @@ class Laboratory:
             floating_ips=self.floating_ips,
         )
         if replicas != 2:
-            for path in configurations.values():
-                path.write_text(f"{path.read_text()}\n[replication]\nreplicas = {replicas}\n")
+            more += f"\n[replication]\nreplicas = {replicas}\n"
+        for path in configurations.values() if more else ():
+            path.write_text(f"{path.read_text()}\n{more}")
         self.nodes = {
             name: GossipsaNode(
                 topology.GATEWAY[name],

@@ -399,6 +399,23 @@ def _join_router(name: str, interface: str, address: str, router_address: str) -
     )
 
 
+def server_routes(gateway: Gateway) -> list[str]:
+    """The `ip` commands that add the server's routes to a gateway and its pools."""
+    leg = towards(gateway.name)
+    return [
+        f"route add {gateway.inner_address}/32 dev {leg} src {SERVER_ADDRESS}",
+        *(
+            f"route add {pool} via {gateway.inner_address} dev {leg} src {SERVER_ADDRESS}"
+            for pool in (gateway.pool, gateway.large_pool)
+        ),
+    ]
+
+
+def change_server(commands: list[str]) -> None:
+    """Run `ip` commands on the server, in one process."""
+    _ip(SERVER, commands)
+
+
 def _join_server(gateway: Gateway) -> None:
     """Give the server a leg to a gateway.
 
@@ -411,17 +428,7 @@ def _join_server(gateway: Gateway) -> None:
         gateway.name,
         [f"address add {gateway.inner_address}/24 dev {gateway.lan}", f"link set {gateway.lan} up"],
     )
-    _ip(
-        SERVER,
-        [
-            f"link set {leg} up",
-            f"route add {gateway.inner_address}/32 dev {leg} src {SERVER_ADDRESS}",
-            *(
-                f"route add {pool} via {gateway.inner_address} dev {leg} src {SERVER_ADDRESS}"
-                for pool in (gateway.pool, gateway.large_pool)
-            ),
-        ],
-    )
+    _ip(SERVER, [f"link set {leg} up", *server_routes(gateway)])
     _set(SERVER, {f"ipv4/neigh/{leg}/unres_qlen_bytes": 2048})
 
 
