@@ -24,7 +24,7 @@ async def test_a_command_is_run(command, timeout_s, problem, nursery: trio.Nurse
     await nursery.start(TrackWatch(lambda: settings, reloaded=trio.sleep_forever, tell=send.send).run)
     (first,) = receive.receive_nowait().results
     assert (first.name, first.problem) == (f"command {command[0]}", "has no result yet")
-    assert (first.down_delay_ns, first.up_delay_ns) == (20_250_000_000, 25_000_000_000)
+    assert (first.down_delay_ns, first.up_delay_ns) == (20_400_000_000, 25_000_000_000)
     (second,) = (await receive.receive()).results
     assert second.problem == problem
 

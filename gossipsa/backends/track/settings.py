@@ -43,7 +43,7 @@ class TrackSettings:
     fall: int = 3
     """How many runs in a row must fail; 2 to 100. With 2, gateways may notice a shared fault too far apart if
     one gets an error at once and another waits for `timeout_s`."""
-    down_delay_s: float = 0.25
+    down_delay_s: float = 0.4
     """How long a link or route must be down, or how long to wait after the last of `fall` runs, before the
     check counts as failed; 50 ms to 60 s. In this time the other gateways report whether they have the same
     fault, so it must be longer than the round-trip time between gateways."""
