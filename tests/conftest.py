@@ -24,16 +24,32 @@ _MARKERS = {
 }
 """The marker for the tests below each directory. The longest matching path counts."""
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
+_SLOW = (
+    *("bench/", "formal/", "sim/test_campaign.py", "sim/test_determinism.py", "sim/test_kept.py"),
+    *("manual/test_operator_pages.py", "test_distribution.py"),
+    *("releases/test_embedding.py", "releases/test_going_back.py", "releases/test_mixed_cores.py"),
+    "releases/test_processes.py",
+)
+"""Paths that `make test` leaves to `make test-all` and CI."""
+_QUICK = ("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/")
+"""Paths that `make check` runs."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "virtual_time: deterministic; runs at low priority, is never retried")
+    config.addinivalue_line("markers", "slow: `make test-all` and CI run it, and `make test` does not")
+    config.addinivalue_line("markers", "quick: `make check` runs it")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark tests by their directory."""
     for item in items:
-        directories = map(str, item.path.relative_to(Path(__file__).parent).parents)
+        path = item.path.relative_to(Path(__file__).parent)
+        if str(path).startswith(_SLOW):
+            item.add_marker("slow")
+        elif str(path).startswith(_QUICK):
+            item.add_marker("quick")
+        directories = map(str, path.parents)
         marker = next((_MARKERS[each] for each in directories if each in _MARKERS), _PARALLEL)
         if marker and item.path.name not in _WITH_REAL_TIMEOUTS:
             item.add_marker(marker)

@@ -111,7 +111,7 @@ class ClientInstaller:
             reasons |= await self._guards.guard_arriving(without(states, reasons))
         blocks = without(traffic, reasons)
         reasons |= await self._backends.block(blocks)
-        # `block` leaves the traffic of served clients alone, and one may have connected since the first check.
+        # `block` skips the traffic of served clients, and one may have connected since the first check.
         reasons |= self._backends.in_use(without(blocks, reasons))
 
         tried = without(states, reasons)
