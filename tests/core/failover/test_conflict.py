@@ -50,6 +50,15 @@ class AllLive:
     def is_draining(self, name: GatewayName) -> bool:
         return False
 
+    def faults(self, name: GatewayName) -> int:
+        return 0
+
+    def is_evacuating(self) -> bool:
+        return False
+
+    def is_healthy_enough(self, name: GatewayName) -> bool:
+        return True
+
     def is_live(self, name: GatewayName) -> bool:
         return True
 
