@@ -76,6 +76,8 @@ def network_namespace() -> Iterator[None]:
                 subprocess.run(command.split(), check=True)
             yield
         finally:
+            # trio starts processes from worker threads, and those made meanwhile stay in the namespace.
+            trio._core._thread_cache.THREAD_CACHE._idle_workers.clear()
             if libc.setns(before, _CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), "cannot return to the network namespace")
     finally:
