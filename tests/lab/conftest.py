@@ -18,8 +18,8 @@ pytest.register_assert_rewrite("tests.lab.takeover_tests")
 
 LAB_ENVIRONMENT_NAME = "GOSSIPSA_LAB"
 
-_SYSTEMS_IN_CI = {"test_takeover.py": ("debian12", "debian13"), "test_key_exchanges.py": ("debian13",)}
-"""To save time, `.ci/run` runs other files only on the machine's own system. `make lab` runs all on both."""
+_SYSTEMS_IN_CI = {"takeover_one": ("debian12", "debian13"), "test_key_exchanges.py": ("debian13",)}
+"""By scenario or file. To save time, `.ci/run` runs the rest only on the machine's own system."""
 
 Findings = dict[str, Any]
 RunScenario = Callable[..., Findings]
@@ -38,8 +38,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             system = getattr(item, "callspec", None) and item.callspec.params.get("run_scenario")
             if not item.get_closest_marker("xdist_group"):
                 item.add_marker(pytest.mark.xdist_group(f"{item.path.name}-{system}"))
-            if system and system not in _SYSTEMS_IN_CI.get(item.path.name, (systems.own().name,)):
-                item.add_marker(pytest.mark.long)
+            if system:
+                scenario = item.callspec.params.get("findings")
+                named = (on for key, on in _SYSTEMS_IN_CI.items() if key in (scenario, item.path.name))
+                if system not in next(named, (systems.own().name,)):
+                    item.add_marker(pytest.mark.long)
             if not asked_for:
                 item.add_marker(skip)
 
