@@ -37,9 +37,9 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
-                        for taker in parts.adoption.callers_of(ours, now_ns=now_ns):
+                        for redirector in parts.adoption.callers_of(ours, now_ns=now_ns):
                             # mark: found-client-reclaimed
-                            parts.reclaim.left_to_us(client, taker, now_ns=now_ns)
+                            parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
                     parts.message_id_sync.changed(ours, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
                 parts.own_clients.deleted(client)

@@ -57,7 +57,7 @@ class NatPinholes:
     ) -> None:
         self._store = store
         self._replicator = replicator
-        self._takers = takers
+        self._standby_addresses = takers
         self._outbox = outbox
         self._pinholes: OrderedDict[ClientId, dict[Endpoint, int]] = OrderedDict()
         """The time of each pinhole's last keepalive. Clients are ordered by their latest, oldest first."""
@@ -127,6 +127,6 @@ class NatPinholes:
         self._own[client] = now_ns
         self._own.move_to_end(client)
         version = event.source.address.version
-        addresses = [address for address in self._takers(owned) if address.version == version]
+        addresses = [address for address in self._standby_addresses(owned) if address.version == version]
         answer = encode_answer(event.knock, addresses)
         self._outbox.do(SendIke(source=event.destination, destination=event.source, data=answer))

@@ -463,7 +463,7 @@ class Replicator:
         is_known = (
             dead <= self._leaving
             and self._emptied <= before
-            and all(came.isdisjoint(takers) for takers in self._address_standbys.values())
+            and all(came.isdisjoint(standbys) for standbys in self._address_standbys.values())
         )
         self._to_place.update(dict.fromkeys(moved if is_known else range(SHARD_COUNT)))
         self._leaving = dead
@@ -693,8 +693,8 @@ class Replicator:
         """Return the gateways that should hold a client's record, in takeover order."""
         replicas = self._shards[shard]
         if self._address_standbys and state is not None:
-            takers = self._address_standbys.get(state.ike_sa.local.address, ())
-            first = [holder for holder in takers if holder in self._live_holders]
+            standbys = self._address_standbys.get(state.ike_sa.local.address, ())
+            first = [holder for holder in standbys if holder in self._live_holders]
             copies = max(len(replicas), self._settings.replicas)
             replicas = tuple(dict.fromkeys((*first, *replicas)))[:copies]
         replicas = self._refusals.able_first(client, shard, replicas)
