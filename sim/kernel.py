@@ -9,6 +9,7 @@ from functools import lru_cache
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.memory_sad import MemorySad, _Sa
+from gossipsa.backends.kernel.prefix import covering_prefix
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 
@@ -53,6 +54,14 @@ class SimulatedKernel(MemorySad):
         for block, refusal in zip(destinations, answers, strict=True):
             if refusal is None:
                 self.change_policies(deleted=map(covering_network, block.destinations))
+        return answers
+
+    def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        answers = super().delete_unused_policies(destinations)
+        for block, refusal in zip(destinations, answers, strict=True):
+            if refusal is None:
+                unused = (each for each in block.destinations if covering_prefix(each) not in self._policies)
+                self.change_policies(deleted=map(covering_network, unused))
         return answers
 
     def change_policies(self, *, added: Iterable[Network] = (), deleted: Iterable[Network] = ()) -> None:

@@ -88,6 +88,10 @@ class SimulatedKernelAdapter:
         delete = self._kernel.delete_outbound_policies
         return await self._change(Operation.DELETE_OUTBOUND_POLICIES, delete, destinations)
 
+    async def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        delete = self._kernel.delete_unused_policies
+        return await self._change(Operation.DELETE_OUTBOUND_POLICIES, delete, destinations)
+
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._change(Operation.ADD_ROUTES, self._kernel.add_routes, routes)
 

@@ -168,6 +168,9 @@ class RecordingKernel:
         await trio.lowlevel.checkpoint()
         return self.sad.blocked_traffic()
 
+    async def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._record("delete_policies", self.sad.delete_unused_policies, destinations)
+
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._record("delete_policies", self.sad.delete_outbound_policies, destinations)  # type: ignore[no-any-return]
 

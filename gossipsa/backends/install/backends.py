@@ -449,10 +449,14 @@ class Backends:
         return await self._call(self.with_retries(self.kernel.delete_routes), unused)
 
     async def delete_policies(self, states: Mapping[ClientId, ClientState]) -> Reasons:
-        """Delete the policies and routes that a dead IKE daemon left, except those of served clients."""
+        """Delete the policies and routes that a dead IKE daemon left, except those of other clients.
+
+        The kernel has the last word on which policies are in use. After a restart, this instance does not yet
+        know all of the IKE daemon's clients.
+        """
         blocks, _ = blocks_of(states)
         own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
-        reasons = await self.for_traffic(self.with_retries(self.kernel.delete_outbound_policies), own)
+        reasons = await self.for_traffic(self.with_retries(self.kernel.delete_unused_policies), own)
         return await self.for_traffic(self.kernel.delete_ike_routes, own) | reasons
 
     def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:

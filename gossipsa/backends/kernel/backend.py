@@ -202,6 +202,9 @@ class Kernel(Protocol):
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Delete a dead IKE daemon's policies between these networks, in all directions."""
 
+    async def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Like `delete_outbound_policies`, but keep the policies that an existing SA uses."""
+
     async def check_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """Check that the interface of each route's SAs exists. Changes nothing."""
 

@@ -139,6 +139,9 @@ class MemoryKernel:
         await trio.lowlevel.checkpoint()
         return self.sad.blocked_traffic()
 
+    async def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.delete_unused_policies(destinations))
+
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.delete_outbound_policies(destinations))
 

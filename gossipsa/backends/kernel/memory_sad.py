@@ -189,6 +189,10 @@ class MemorySad:
     def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return self._each(Operation.DELETE_OUTBOUND_POLICIES, destinations, self._delete_policies)
 
+    def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """This kernel deletes a policy together with its last SA, so there is nothing left to delete."""
+        return self._each(Operation.DELETE_OUTBOUND_POLICIES, destinations, lambda _: None)
+
     def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return self._each(Operation.ADD_ROUTES, routes, self._add_route)
 

@@ -210,6 +210,11 @@ class XfrmKernel:
             destinations, await self._listing.by_remote(), deleted=self._listing.discard
         )
 
+    async def delete_unused_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._policies.delete_others(
+            destinations, await self._listing.by_remote(), deleted=self._listing.discard, find_sas=self.sas_of
+        )
+
     async def delete_ike_routes(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         policies = await self._listing.by_remote()
         unused = [

@@ -11,10 +11,10 @@ from __future__ import annotations
 import errno
 import ipaddress
 import struct
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, OutboundBlock
+from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.messages import encode
@@ -65,6 +65,8 @@ class PolicyRecord(NamedTuple):
     interface_id: int
     is_trap: bool
     """True for a policy without an SA, whose traffic makes charon connect (`start_action = trap`)."""
+    sa: SaId | None = None
+    """The SA that an outbound policy names."""
 
 
 class Policies:
@@ -158,6 +160,7 @@ class Policies:
         by_remote: Mapping[Network, Mapping[int, PolicyRecord]],
         *,
         deleted: Callable[[PolicyRecord], None] = lambda _: None,
+        find_sas: Callable[[Sequence[SaId]], Awaitable[Sequence[KernelSa]]] | None = None,
     ) -> tuple[Answer, ...]:
         """Delete the policies between these networks, in all directions, except gossipsa's own.
 
@@ -166,6 +169,7 @@ class Policies:
         Args:
             by_remote: the result of `PolicyListing.by_remote`.
             deleted: called with each policy that is now gone.
+            find_sas: if given, policies stay wherever an outbound one names an SA that this finds.
         """
         records = [
             [
@@ -177,6 +181,10 @@ class Policies:
             ]
             async for block in paced(towards)
         ]
+        if find_sas is not None:
+            named = [record.sa for group in records for record in group if record.sa is not None]
+            present = {sa.id for sa in await find_sas(named)}
+            records = [_unused(group, present) for group in records]
         messages = [list(map(encode_delete, group)) async for group in paced(records)]
         answers = await self._execute(
             messages, towards, "cannot delete the policies for", done=(errno.ENOENT, errno.ESRCH)
@@ -197,6 +205,12 @@ class Policies:
         return await execute_groups(
             self._requests, messages, lambda index: f"{what} {_describe(blocks[index])}", done=done
         )
+
+
+def _unused(records: Sequence[PolicyRecord], present: Container[SaId | None]) -> list[PolicyRecord]:
+    """Return the policies, in all directions, between networks whose outbound policies have no SA."""
+    used = {(remote_network(each), local_network(each)) for each in records if each.sa in present}
+    return [each for each in records if not used or (remote_network(each), local_network(each)) not in used]
 
 
 async def execute_groups(
@@ -330,16 +344,27 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
     width = 32 if selector.family == family_of(ipaddress.IPv4Address(0)) else 128
     if max(selector.destination_prefix_bits, selector.source_prefix_bits) > width:
         raise NetlinkFormatError("selector of a policy has an impossible prefix")
-    mark, interface_id, is_trap = None, 0, False
+    mark, interface_id, is_trap, sa = None, 0, False, None
     try:
         for kind, value, _ in split_attributes(buffer, start + _INFO_BYTES, end):
             if kind == XfrmAttribute.TMPL:
                 template = UserTemplate(*UserTemplateField.layout.unpack_from(buffer, value))
                 is_trap = info.direction == Direction.OUT and not any(template.spi)
+                if info.direction == Direction.OUT and not is_trap:
+                    sa = _named_sa(template, selector)
             elif kind == XfrmAttribute.MARK:
                 mark = Mark(*MarkField.layout.unpack_from(buffer, value))
             elif kind == XfrmAttribute.IF_ID:
                 (interface_id,) = struct.unpack_from("=I", buffer, value)
     except struct.error as error:
         raise NetlinkFormatError("attribute of a policy is truncated") from error
-    return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap)
+    return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap, sa)
+
+
+def _named_sa(template: UserTemplate, selector: Selector) -> SaId:
+    """Return the SA of an outbound template. In transport mode, the template has no addresses."""
+    if any(template.destination):
+        destination = unpack_address(template.destination, template.family)
+    else:
+        destination = unpack_address(selector.destination, selector.family)
+    return SaId(int.from_bytes(template.spi, "big"), destination)

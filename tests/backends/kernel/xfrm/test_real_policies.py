@@ -176,6 +176,23 @@ async def test_policy_that_became_a_trap_since_it_was_listed_stays(real_policy_r
     assert policies() == [trap]
 
 
+@pytest.mark.parametrize("mode", ["tunnel", "transport"])
+async def test_policies_stay_while_another_connection_has_an_sa_for_them(real_rig, mode):
+    """Without them, the traffic of a peer that has reconnected would leave unencrypted."""
+    local, remote = ("192.168.7.0/24", INNER) if mode == "tunnel" else (GATEWAY, CLIENT)
+    ends = f"src {GATEWAY} dst {CLIENT}"
+    template = f"tmpl {ends if mode == 'tunnel' else ''} proto esp reqid 1 mode {mode}"
+    run(f"ip xfrm policy add src {local} dst {remote} dir out {template.replace('esp', 'esp spi 0x101')}")
+    run(f"ip xfrm policy add src {remote} dst {local} dir in tmpl proto esp reqid 1 mode {mode}")
+    run(f"ip xfrm state add {ends} proto esp spi 0x101 reqid 1 mode {mode} enc aes 0x{'11' * 16}")
+    block, before = OutboundBlock((selector(str(remote)),)), policies()
+    assert await real_rig.kernel.delete_unused_policies([block]) == (None,)
+    assert policies() == before
+    run(f"ip xfrm state delete {ends} proto esp spi 0x101")
+    assert await real_rig.kernel.delete_unused_policies([block]) == (None,)
+    assert policies() == []
+
+
 async def test_trap_of_a_living_daemon_stays(real_policy_rig: XfrmRig) -> None:
     """It names no SA. Without it what goes to the site would leave as it is."""
     template = f"tmpl src {GATEWAY} dst {CLIENT} proto esp reqid 1 mode tunnel"
