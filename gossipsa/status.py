@@ -316,6 +316,17 @@ class CopyStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why the copy is not usable: `REASON: details`, or a note that it has not arrived yet."""
 
 
+class AttachmentStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A named value that is replicated with a client."""
+
+    name: str
+    """The attachment's name."""
+    size_bytes: int
+    """The length of its value."""
+    value: bytes | None
+    """The value, as base64; None for gossipsa's own attachments, whose names start with `gossipsa.`."""
+
+
 class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """What one gateway knows about a client."""
 
@@ -334,6 +345,8 @@ class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """On the owner: the standby that would take the client over; empty if the client is unprotected."""
     history: tuple[Happening, ...] = ()
     """The client's recent events on this gateway, oldest first."""
+    attachments: tuple[AttachmentStatus, ...] = ()
+    """The attachments in this gateway's record or copy of the client."""
 
 
 class UnservedClient(msgspec.Struct, frozen=True, kw_only=True):

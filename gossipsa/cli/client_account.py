@@ -10,6 +10,7 @@ from gossipsa.cli.found_client import FoundClient
 from gossipsa.cli.times import duration, local_time, now_s
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import form_for, plural
+from gossipsa.status import AttachmentStatus
 
 _TAKEOVERS = {
     "waiting": "is waiting for its turn to take over the client",
@@ -22,6 +23,7 @@ _TAKEOVERS = {
     "removing": "has abandoned this takeover attempt, and is removing the client's SAs",
     "held": "could not take over the client, and will try again",
 }
+_VALUE_CHARACTERS_MAX = 80
 _REASONS = "docs/troubleshooting.md explains each reason and its remedy."
 
 
@@ -55,11 +57,23 @@ def particulars(client: FoundClient) -> Iterator[tuple[str, str]]:
             ("IKE SPIs", status.ike_spis),
         ]
     rows.append(("Client ID", client.client))
+    rows += [("Attachment", _attachment_text(each)) for each in client.attachments]
     rows += [
         ("Replica", f"{copy.gateway}: {'ready to take over' if copy.usable else copy.because}")
         for copy in client.copies
     ]
     yield from ((label, text) for label, text in rows if text)
+
+
+def _attachment_text(attachment: AttachmentStatus) -> str:
+    """The name and size of an attachment, and the start of its value as text or else in hexadecimal."""
+    head = f"{attachment.name} ({plural(attachment.size_bytes, 'byte')})"
+    if not attachment.value:
+        return head
+    text = attachment.value.decode(errors="surrogateescape")
+    if not text.isprintable():
+        text = f"0x{attachment.value.hex()}"
+    return f"{head}: {text[:_VALUE_CHARACTERS_MAX]}{'...' if len(text) > _VALUE_CHARACTERS_MAX else ''}"
 
 
 def prospects(client: FoundClient) -> Iterator[Remark]:
@@ -71,6 +85,12 @@ def prospects(client: FoundClient) -> Iterator[Remark]:
             replicas, verb = ", ".join(client.roles), form_for(len(client.roles), "has", "have")
             yield Remark(f"{replicas} {verb} a copy of the client's state, but no takeover is in progress.")
         return
+    for own in client.without_attachments:
+        yield Remark(
+            f"the copy on {own} has no attachments, so a takeover by {own} would lose them. If this "
+            f"persists, upgrade gossipsa on {own}",
+            is_warning=True,
+        )
     unprotected = f"unprotected: if {client.owner} failed now, the client would have to reconnect"
     if reason := client.status.unprotected_because:
         yield Remark(f"{unprotected} ({reason})", is_warning=True)

@@ -6,7 +6,7 @@ import msgspec
 
 from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.times import now_s
-from gossipsa.status import ClientExplanation, ClientStatus, CopyStatus, Happening
+from gossipsa.status import AttachmentStatus, ClientExplanation, ClientStatus, CopyStatus, Happening
 
 _OWNER, _REPLICA = "owner", "replica"
 
@@ -53,6 +53,10 @@ class FoundClient(msgspec.Struct, frozen=True, kw_only=True):
     """The client's state, from its owner or else from a copy; None if it has disconnected."""
     history: tuple[PastEvent, ...]
     """The client's recent events on all gateways, oldest first."""
+    attachments: tuple[AttachmentStatus, ...] = ()
+    """The client's attachments, from its owner or else from a copy."""
+    without_attachments: tuple[str, ...] = ()
+    """The gateways whose copy has none of these attachments, usually because they run an older version."""
 
 
 def put_together(answers: MeshAnswers) -> tuple[FoundClient, ...]:
@@ -91,6 +95,10 @@ def _join(client: str, described: list[ClientExplanation]) -> FoundClient:
         copies=explanation.copies,
         roles={each.own: status.role for each, status in known},
         status=status,
+        attachments=explanation.attachments,
+        without_attachments=tuple(
+            each.own for each, _ in known if explanation.attachments and not each.attachments
+        ),
         history=tuple(
             sorted(
                 (_past(event, now) for each in described for event in each.history),

@@ -42,7 +42,10 @@ class InputRouter:
                             parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
                     parts.message_id_sync.changed(ours, now_ns=now_ns)
             case inputs.ClientDeleted(client=client):
+                parts.ownership_changes.deleted(client)
                 parts.own_clients.deleted(client)
+            case inputs.AttachmentGiven():
+                parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
             case inputs.AddressInput():

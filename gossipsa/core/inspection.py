@@ -27,6 +27,7 @@ from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import (
+    AttachmentStatus,
     ClientExplanation,
     ClientStatus,
     GatewayStatus,
@@ -109,6 +110,20 @@ class Inspection:
     def boot(self) -> str:
         """This gateway's instance ID, in hexadecimal."""
         return self._me.boot.hex()
+
+    @property
+    def has_settled(self) -> bool:
+        """True once it is known which clients the previous instance left on this host."""
+        return self._clients.has_settled
+
+    def owned_record(self, client: ClientId) -> ClientRecord | None:
+        """Return the record of a client that this gateway owns. It contains key material."""
+        owned = self._replicator.get(client)
+        return owned.record if owned is not None else None
+
+    def owned_records(self) -> list[ClientRecord]:
+        """Return the records of all clients that this gateway owns. They contain key material."""
+        return [owned.record for owned in self._replicator.owned()]
 
     def knows(self, gateway: GatewayName) -> bool:
         """Return True for this gateway, and for any current or former member of the mesh."""
@@ -263,6 +278,7 @@ class Inspection:
     def _explain(self, client: ClientId, names: tuple[str, ...], now_ns: int) -> ClientExplanation:
         owned = self._replicator.get(client)
         since_ns = self._history.served_since_ns(client) if owned is not None else None
+        record = owned.record if owned is not None else self._store.get(client)
         return ClientExplanation(
             own=self._me.gateway,
             names=names,
@@ -271,6 +287,12 @@ class Inspection:
             copies=self._plan.copies(owned) if owned is not None else (),
             taker=(self._plan.taker(owned) or "") if owned is not None else "",
             history=self._history.of_client(client, now_ns=now_ns),
+            attachments=tuple(
+                AttachmentStatus(
+                    name=each.name, size_bytes=len(each.value), value=None if each.is_own else each.value
+                )
+                for each in (record.attachments if record is not None else ())
+            ),
         )
 
     def _takeover_of(self, report: Report) -> str:

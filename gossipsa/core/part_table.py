@@ -165,6 +165,9 @@ def schedule_parts(p: Parts) -> Scheduler:
                 Membership.RESTARTED: lambda m: p.recovery_source.gateway_started(m.name, live=m.live),
             },
         ),
+        # Notices to the driver.
+        Entry(p.ownership_changes, {Step.SEND: p.ownership_changes.finish}),
+        Entry(p.attaching, {Step.SEND: p.attaching.finish}),
         # Must be last: it reads the effects of the whole run.
         Entry(p.message_id_sync, {Step.SEND: partial(_sync_message_ids, p)}),
     )

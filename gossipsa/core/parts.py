@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
+from gossipsa.core.attaching import Attaching
 from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
@@ -42,6 +43,7 @@ from gossipsa.core.joint_rules import JointRules
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.ownership_changes import OwnershipChanges
 from gossipsa.core.replication.anti_entropy import RecordAntiEntropy
 from gossipsa.core.replication.audit import Audited, Auditor
 from gossipsa.core.replication.lane_ledger import LaneLedger
@@ -84,6 +86,8 @@ class Parts:
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
         self.cases = ClientContexts(replicator)
+        self.attaching = Attaching(replicator, outbox)
+        self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
         self.anti_entropy = RecordAntiEntropy(
             auditor=Auditor(
                 replicator=replicator,

@@ -10,10 +10,12 @@ from gossipsa.core.model.effects import (
     ActivateClient,
     AddressEffect,
     AdoptClients,
+    AttachmentChanged,
     CloseStream,
     Effect,
     NoteClientNetworks,
     OpenStream,
+    OwnedClientChanged,
     ProbeIke,
     RecheckLinks,
     RememberCalledOwners,
@@ -60,6 +62,7 @@ class EffectDispatch:
         hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
         note_networks: Callable[[NoteClientNetworks], None] = lambda _: None,
         recheck_links: Callable[[], None] = lambda: None,
+        hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = lambda _: None,
     ) -> None:
         self._mesh = mesh
         self._streams = streams
@@ -73,6 +76,7 @@ class EffectDispatch:
         self._hear_gateway = hear_gateway
         self._note_networks = note_networks
         self._recheck_links = recheck_links
+        self._hear_owned = hear_owned
         self._report = report
 
     def carry_out(self, effects: Sequence[Effect]) -> list[Input]:
@@ -114,6 +118,8 @@ class EffectDispatch:
                     self._hear_gateway(effect)
                 case NoteClientNetworks():
                     self._note_networks(effect)
+                case OwnedClientChanged() | AttachmentChanged():
+                    self._hear_owned(effect)
                 case RecheckLinks():
                     self._recheck_links()
                 case _:

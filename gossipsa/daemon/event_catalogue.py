@@ -416,6 +416,14 @@ _REPLICATION = (
         "A gateway sent a copy of a client that has a newer owner. The sender is notified.",
     ),
     EventKind(
+        "attachment-refused",
+        "warning",
+        "has no room for another attachment",
+        "gossipsa could not attach one of its own values to a client, so a new owner would lack it.",
+        action="The detail names the value and the limit. Report this as a bug.",
+        is_repeated=True,
+    ),
+    EventKind(
         "address-clash",
         "warning",
         "has the same virtual IP as a client on {gateway}",

@@ -58,6 +58,7 @@ from gossipsa.daemon.mesh_watch import watch_mesh
 from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.daemon.network_guards import NetworkGuards
+from gossipsa.daemon.owned_clients import OwnedClients
 from gossipsa.daemon.reload import Reloader
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.seed_resolver import SeedResolver
@@ -126,6 +127,7 @@ class Service:
             called_owners=read_called_owners(configuration.state_directory),
             optional_effects=OPTIONAL_EFFECTS,
         )
+        self._owned = OwnedClients(self.gateway.inspection, tell=self._tell)
         self._seeds = SeedResolver(
             lambda: self._reloader.configuration,
             reloaded=self._reloader.wait,
@@ -184,6 +186,7 @@ class Service:
             hear_gateway=self._hear_gateway,
             note_networks=self._guards.note,
             recheck_links=self._track.recheck_links,
+            hear_owned=self._owned.hear,
         )
         self._loop = RunLoop(
             self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._read_clock

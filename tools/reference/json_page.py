@@ -62,6 +62,7 @@ OBJECTS: dict[type, str] = {
     status.ClientStatus: "Client",
     FoundClient: "Explained client",
     status.CopyStatus: "Copy",
+    status.AttachmentStatus: "Attachment",
     PastEvent: "History entry",
     AddressStatus: "Service address",
     status.Rehearsal: "Rehearsal",
@@ -96,6 +97,7 @@ ADMIN_OBJECTS: dict[type, str] = {
 _TITLES = OBJECTS | ADMIN_OBJECTS
 _PLAIN_TYPES: dict[object, str] = {
     str: "string",
+    bytes: "string",
     int: "integer",
     float: "number",
     bool: "boolean",

@@ -107,9 +107,11 @@ class Installs(FailoverComponent):
         assert attempt.record is not None
         assert redirect is not None
         # Own the record that was installed. From a newer one, which an owner that is still alive may have
-        # sent, take only the ceilings and counters.
+        # sent, take only the ceilings, counters and attachments.
         record = attempt.record.with_ceilings({key.outbound_spi: key.ceiling for key in newest.keys})
-        record = record.with_counters(newest.counters)
+        record = msgspec.structs.replace(
+            record.with_counters(newest.counters), attachments=newest.attachments
+        )
         # The IKE daemon continues above every message ID that the redirect used: see used_message_ids.py.
         message_id = redirect.end_message_id
         expected = record.state.ike_sa.message_id_responder

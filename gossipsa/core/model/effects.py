@@ -5,8 +5,11 @@ An effect never implies success. Its result, if the core needs it, comes back as
 
 from __future__ import annotations
 
+from enum import Enum
+
 import msgspec
 
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
@@ -223,6 +226,46 @@ class NoteClientNetworks(Effect, frozen=True):
     state: ClientState
 
 
+class OwnershipCause(Enum):
+    """Why a client arrived at this gateway, changed or left it."""
+
+    CONNECTED = "connected"
+    """The IKE daemon reported a client of which no record exists."""
+    TAKEN_OVER = "taken-over"
+    """The client confirmed this gateway's redirect. The IKE daemon may not serve it yet."""
+    ADOPTED = "adopted"
+    """The previous instance of this gateway left the client here."""
+    UPDATED = "updated"
+    DISCONNECTED = "disconnected"
+    """The IKE daemon deleted the client's IKE_SA."""
+    MOVED = "moved"
+    """Another gateway serves the client now, or is about to take it over."""
+
+
+class OwnedClientChanged(Effect, frozen=True):
+    """This gateway started or ceased to own a client, or changed its record. Never answered.
+
+    Changes of only message IDs, counters or replicas are not reported.
+    """
+
+    client: ClientId
+    before: ClientRecord | None
+    """None if the client has arrived."""
+    after: ClientRecord | None
+    """None if the client has left."""
+    cause: OwnershipCause
+
+
+class AttachmentChanged(Effect, frozen=True):
+    """The outcome of the `AttachmentGiven` with this request number. Never answered."""
+
+    request: int
+    problem: str = ""
+    """Why the change was refused or may be lost; empty if it was made."""
+    replicas: int = 0
+    """The number of replicas that have acknowledged the change."""
+
+
 class RecheckLinks(Effect, frozen=True):
     """Another gateway has a new fault: query the tracked links now. A change comes as `TrackResults`.
 
@@ -313,5 +356,7 @@ class Report(Effect, frozen=True):
     count: int = 1
 
 
-OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset({NoteClientNetworks, RecheckLinks})
+OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
+    {AttachmentChanged, NoteClientNetworks, OwnedClientChanged, RecheckLinks}
+)
 """Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

@@ -55,6 +55,16 @@ class ClientDeleted(Input, frozen=True):
     client: ClientId
 
 
+class AttachmentGiven(Input, frozen=True):
+    """Set an attachment of an owned client, or delete it if `value` is None."""
+
+    client: ClientId
+    name: str
+    value: bytes | None
+    request: int | None = None
+    """If set, the effect `AttachmentChanged` with this number reports the outcome."""
+
+
 class IkeDaemonStarted(Input, frozen=True):
     """The IKE daemon is running: it was seen for the first time, or is back."""
 

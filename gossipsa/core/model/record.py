@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta
 
+from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import (
     BOOT_ID_BYTES,
@@ -71,7 +72,7 @@ class ClientRecord(Value, frozen=True):
     """The state of one client that its owner replicates."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
-    HINTS: ClassVar[tuple[str, ...]] = ("route_offset",)
+    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments")
 
     client: SentClient
     owner: SentName
@@ -99,6 +100,12 @@ class ClientRecord(Value, frozen=True):
     """An IKE_SA that was already in use when the owner created this record to replace a lost one."""
     route_offset: Annotated[int, Meta(ge=0, le=ROUTE_OFFSET_MAX)] = 0
     """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
+    attachments: Attachments = ()
+    """Values of applications and of gossipsa itself. Versions 0.1.0 and 0.2.0 discard them."""
+
+    def attachment(self, name: str) -> bytes | None:
+        """Return the value of an attachment, or None if the client has none of that name."""
+        return next((each.value for each in self.attachments if each.name == name), None)
 
     @property
     def route_generation(self) -> int:
@@ -116,6 +123,8 @@ class ClientRecord(Value, frozen=True):
             parts += _parts_of_ike_sa(ike_sa)
         for child in self.state.children:
             parts += _parts_of_child(child)
+        for attachment in self.attachments:
+            parts += 1 + len(attachment.value) // _BYTES_A_PART
         return parts
 
     @property

@@ -21,6 +21,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.record import BROUGHT, FORMER_OWNERS_MAX, ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX
@@ -91,6 +92,8 @@ class TicketBody(Value, frozen=True):
     former_owners: Annotated[tuple[SentName, ...], Meta(max_length=FORMER_OWNERS_MAX)] = ()
     last_redirect: SentRequest | None = None
     first_untaken: SentRequest | None = None
+    attachments: Attachments = ()
+    """Those of the record's attachments for which the ticket has room."""
 
 
 _DECODER: Decoder[TicketBody] = Decoder(TicketBody)
@@ -115,6 +118,18 @@ def body_of(record: ClientRecord, *, helper: bytes) -> TicketBody | None:
         last_redirect=record.last_redirect,
         first_untaken=record.first_untaken,
     )
+
+
+def with_fitting_attachments(body: TicketBody, attachments: Attachments, *, gateways: int) -> TicketBody:
+    """Add attachments, the smallest first, as long as the ticket keeps room for this many gateways."""
+    room_bytes = TICKET_BYTES_MAX - SALT_BYTES - 1 - TAG_BYTES - gateways * _SLOT_BYTES
+    for attachment in sorted(attachments, key=lambda each: len(each.name) + len(each.value)):
+        chosen = sorted((*body.attachments, attachment), key=lambda each: each.name)
+        larger = msgspec.structs.replace(body, attachments=tuple(chosen))
+        if len(encode(larger)) > room_bytes:
+            break
+        body = larger
+    return body
 
 
 def record_of(
@@ -149,6 +164,7 @@ def record_of(
         former_owners=body.former_owners,
         last_redirect=body.last_redirect,
         first_untaken=body.first_untaken,
+        attachments=body.attachments,
     ).as_brought()
 
 

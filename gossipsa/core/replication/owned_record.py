@@ -59,6 +59,10 @@ class OwnedRecord(msgspec.Struct, gc=False):
         sequence = self.record.sequence
         return tuple(holder for holder, copy in self.copies.items() if copy.acknowledged == sequence)
 
+    def with_whole_state(self) -> tuple[GatewayInstance, ...]:
+        """Return the replicas that have the latest version, except for its replicas and message IDs."""
+        return tuple(holder for holder, copy in self.copies.items() if copy.acknowledged >= self.since)
+
     def takers(self) -> tuple[GatewayInstance, ...]:
         """Return the replicas that have the latest version and could take the client over."""
         return tuple(holder for holder in self.acknowledged_by() if holder not in self.refusals)

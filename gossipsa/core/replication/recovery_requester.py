@@ -119,7 +119,11 @@ class RecoveryRequester:
                 continue
             self._keepers.setdefault(record.client, {})[sender] = None
             known = self._records.get(record.client)
-            if known is None or known.version < record.version:
+            # An older release returns the same version without its attachments.
+            if known is None or (known.version, len(known.attachments)) < (
+                record.version,
+                len(record.attachments),
+            ):
                 self._records[record.client] = record
         if message.last:
             self._request_next_page(sender, message.following, now_ns)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 
 import msgspec
 
+from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
 from gossipsa.core.model.replication_messages import (
     CLIENTS_A_MESSAGE_MAX,
@@ -108,6 +109,7 @@ class Replicator:
         self.immovable = UnprotectedClients()
         self._refusals = Refusals(copies=settings.replicas, level_of=level_of)
         self._touched: dict[ClientId, None] = {}
+        self._changed: dict[ClientId, ClientRecord | None] = {}
         self._succeeded: dict[ClientId, None] = {}
         self._short_of_lanes: dict[ClientId, None] = {}
         self._departed: dict[GatewayInstance, dict[ClientId, Copy]] = {}
@@ -255,6 +257,7 @@ class Replicator:
         self._refusals.forget(record.client)
         self._released.pop(record.client, None)
         before = self._owned.get(record.client)
+        self._changed.setdefault(record.client, before.record if before else None)
         if before is not None:
             # The same client under a new epoch.
             owned.in_use = before.in_use
@@ -353,6 +356,18 @@ class Replicator:
         if owned is not None and owned.record.first_untaken != request:
             self._bump(owned, msgspec.structs.replace(owned.record, first_untaken=request))
 
+    def attach(self, client: ClientId, attachments: Attachments) -> None:
+        """Replace the attachments of an owned client."""
+        owned = self._owned[client]
+        if attachments != owned.record.attachments:
+            self._bump(owned, msgspec.structs.replace(owned.record, attachments=attachments))
+
+    def take_changed(self) -> dict[ClientId, ClientRecord | None]:
+        """Return the clients that were owned, changed or disowned since the last call, with their records
+        from before. Amendments and counters do not count as changes."""
+        changed, self._changed = self._changed, {}
+        return changed
+
     def disown(
         self,
         client: ClientId,
@@ -376,6 +391,7 @@ class Replicator:
         owned = self._owned.pop(client, None)
         if owned is None:
             return None
+        self._changed.setdefault(client, owned.record)
         self.index.replace(client, owned.record.state, None)
         for key in owned.record.keys:
             key_id = (client, key.outbound_spi, key.creator)
@@ -736,6 +752,7 @@ class Replicator:
             departed.pop(client, None)
 
     def _bump(self, owned: OwnedRecord, record: ClientRecord) -> None:
+        self._changed.setdefault(record.client, owned.record)
         owned.record = msgspec.structs.replace(record, sequence=owned.record.sequence + 1)
         owned.since = owned.record.sequence
         self._touch(owned)

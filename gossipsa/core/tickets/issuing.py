@@ -17,7 +17,14 @@ from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.model.effects import RekeyIkeSa, SendIke
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.ticket import SALT_BYTES, SEED_BYTES, TicketKey, body_of, write_ticket
+from gossipsa.core.model.ticket import (
+    SALT_BYTES,
+    SEED_BYTES,
+    TicketKey,
+    body_of,
+    with_fitting_attachments,
+    write_ticket,
+)
 from gossipsa.core.model.ticket_datagrams import (
     EDITION_BYTES,
     NONCE_BYTES,
@@ -273,6 +280,7 @@ class TicketOffice:
         if not received:
             return _refusal(owner, "no other gateway has provided a ticket key yet")
         keys = [each.key for each in received]
+        body = with_fitting_attachments(body, owned.record.attachments, gateways=len(keys))
         names = b"".join(key.name for key in keys)
         self._edition_key = self._edition_key or self._entropy(_EDITION_KEY_BYTES)
         edition = hashlib.blake2b(
