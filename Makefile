@@ -4,7 +4,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 
-.PHONY: demo playground check test test-all pins lab endurance browser bench deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench deb lint reference sim campaign fuzz model clean
 
 demo: $(STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
@@ -28,6 +28,10 @@ test-all: $(STAMP)
 # Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system.
 lab: $(STAMP)
 	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab
+
+# Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
+lab-sid: $(STAMP)
+	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
 
 # Ten minutes of faults on this machine's own system. Needs root.
 endurance: $(STAMP)
@@ -55,10 +59,9 @@ fuzz: $(STAMP)
 model: $(STAMP)
 	$(BIN)/python -m formal
 
-# For Debian 12 and 13: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
+# For Debian 12, Debian 13 and Ubuntu 24.04, on amd64 and arm64: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
 deb: $(STAMP)
-	$(BIN)/python packaging/debian_package.py --system debian12
-	$(BIN)/python packaging/debian_package.py --system debian13
+	$(BIN)/python packaging/debian_package.py --system all --architecture all
 
 lint: $(STAMP)
 	$(BIN)/ruff check .

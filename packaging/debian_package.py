@@ -1,10 +1,11 @@
 """Builds the Debian packages of this checkout, `gossipsa` for gateways and `gossipsa-client` for clients:
 
-    python packaging/debian_package.py [--system debian13] [--out DIRECTORY]
+    python packaging/debian_package.py [--system debian13] [--architecture arm64] [--out DIRECTORY]
 
-Debian 12 and 13 have older versions of trio, msgspec and pyroute2 than gossipsa needs, so the packages bundle
-their Python dependencies in the private directory /usr/lib/gossipsa. Some of these are compiled for one
-version of Python, so each Debian release has its own package. Any Debian host can build all of them.
+Debian and Ubuntu have older versions of trio, msgspec and pyroute2 than gossipsa needs, so the packages
+bundle their Python dependencies in the private directory /usr/lib/gossipsa. Some of these are binary wheels
+for one version of Python, so each release and architecture has its own package. Nothing is compiled, so any
+Debian or Ubuntu host can build all of them: both options accept `all`.
 
 DEBFULLNAME and DEBEMAIL set the maintainer.
 """
@@ -14,6 +15,7 @@ from __future__ import annotations
 import argparse
 import gzip
 import hashlib
+import itertools
 import os
 import platform
 import re
@@ -35,44 +37,58 @@ PRIVATE = "usr/lib/gossipsa"
 DOCS = "usr/share/doc/gossipsa"
 OVERRIDES = "usr/share/lintian/overrides"
 UNITS = "usr/lib/systemd/system"
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
+"""Debian's name of each architecture, and the name that wheels and binutils use."""
+ALL = "all"
+_WHEEL_PLATFORMS = ("manylinux2014", "manylinux_2_28", "manylinux_2_34")
+"""The platform tags of the wheels that the libc of every system can run."""
 
 
 class System(NamedTuple):
-    """A release of Debian."""
+    """A release of Debian or Ubuntu."""
 
     suffix: str
     python: tuple[int, int]
-    platforms: tuple[str, ...]
-    """The platform tags of the wheels that its libc can run."""
 
 
 SYSTEMS = {
-    "debian12": System("deb12u1", (3, 11), ("manylinux2014", "manylinux_2_28", "manylinux_2_34")),
-    "debian13": System("deb13u1", (3, 13), ("manylinux2014", "manylinux_2_28", "manylinux_2_34")),
+    "debian12": System("deb12u1", (3, 11)),
+    "debian13": System("deb13u1", (3, 13)),
+    "ubuntu24.04": System("ubuntu24.04.1", (3, 12)),
 }
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python packaging/debian_package.py")
-    parser.add_argument("--system", choices=SYSTEMS, default=_own_system())
+    parser.add_argument(
+        "--system", choices=[*SYSTEMS, ALL], default=_own_system(), help="default: %(default)s"
+    )
+    parser.add_argument(
+        "--architecture",
+        choices=[*ARCHITECTURES, ALL],
+        default=_own_architecture(),
+        help="default: %(default)s",
+    )
     parser.add_argument("--out", type=Path, default=REPOSITORY / "out")
     options = parser.parse_args()
     os.umask(0o022)
-    print(*build(options.system, options.out), sep="\n")
+    systems = SYSTEMS if options.system == ALL else [options.system]
+    architectures = ARCHITECTURES if options.architecture == ALL else [options.architecture]
+    with tempfile.TemporaryDirectory() as directory:
+        wheel = _build_wheel(Path(directory))
+        for name, architecture in itertools.product(systems, architectures):
+            print(*build(wheel, SYSTEMS[name], architecture, options.out), sep="\n", flush=True)
 
 
-def build(name: str, out: Path) -> tuple[Path, ...]:
-    """Build the packages for one Debian release, and return their paths."""
-    system = SYSTEMS[name]
+def build(wheel: Path, system: System, architecture: str, out: Path) -> tuple[Path, ...]:
+    """Build the packages for one release and architecture, and return their paths."""
     version = f"{__version__}~{system.suffix}"
-    machine = platform.machine()
-    architecture = _ARCHITECTURES[machine]
+    machine = ARCHITECTURES[architecture]
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory, "root")
         root.mkdir(mode=0o755)
-        _install_python_packages(root / PRIVATE, system, machine, Path(directory))
-        _strip_libraries(root / PRIVATE)
+        _install_python_packages(wheel, root / PRIVATE, system, machine)
+        _strip_libraries(root / PRIVATE, machine)
         _place_files(root)
         out.mkdir(parents=True, exist_ok=True)
 
@@ -99,13 +115,17 @@ def _leave_out_gateway(root: Path) -> None:
         (root / name).unlink()
 
 
-def _install_python_packages(target: Path, system: System, machine: str, temporary: Path) -> None:
-    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
+def _build_wheel(directory: Path) -> Path:
     # The wheel is built from a source distribution, so leftovers of earlier builds cannot get into it.
-    _run(sys.executable, "-m", "build", "--outdir", str(temporary), str(REPOSITORY))
-    (wheel,) = temporary.glob("gossipsa-*.whl")
+    _run(sys.executable, "-m", "build", "--outdir", str(directory), str(REPOSITORY))
+    (wheel,) = directory.glob("gossipsa-*.whl")
+    return wheel
+
+
+def _install_python_packages(wheel: Path, target: Path, system: System, machine: str) -> None:
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
     version = ".".join(map(str, system.python))
-    platforms = [f"--platform={each}_{machine}" for each in system.platforms]
+    platforms = [f"--platform={each}_{machine}" for each in _WHEEL_PLATFORMS]
     wanted = ["--only-binary=:all:", f"--python-version={version}", "--implementation=cp", *platforms]
     _run(*pip, "install", "--no-compile", "--target", str(target), *wanted, str(wheel))
     # The dependencies' scripts are not needed, and the package has its own /usr/bin/gossipsa.
@@ -115,15 +135,17 @@ def _install_python_packages(target: Path, system: System, machine: str, tempora
         origin.unlink()
 
 
-def _strip_libraries(directory: Path) -> None:
+def _strip_libraries(directory: Path, machine: str) -> None:
     """Remove debugging symbols from the compiled modules, as Debian policy asks."""
     libraries = sorted(directory.rglob("*.so"))
     for library in libraries:
         library.chmod(0o644)
-    if shutil.which("strip") is None:
-        print("warning: the packages keep debugging symbols; install binutils to strip them", file=sys.stderr)
+    strip = f"{machine}-linux-gnu-strip"
+    if shutil.which(strip) is None:
+        binutils = f"binutils-{machine.replace('_', '-')}-linux-gnu"
+        print(f"warning: the {machine} packages keep debugging symbols; install {binutils}", file=sys.stderr)
         return
-    _run("strip", "--strip-unneeded", "--remove-section=.comment", *map(str, libraries))
+    _run(strip, "--strip-unneeded", "--remove-section=.comment", *map(str, libraries))
 
 
 def _place_files(root: Path) -> None:
@@ -201,6 +223,10 @@ def _own_system() -> str:
     release = platform.freedesktop_os_release()
     name = f"{release.get('ID')}{release.get('VERSION_ID')}"
     return name if name in SYSTEMS else "debian13"
+
+
+def _own_architecture() -> str:
+    return next((name for name, machine in ARCHITECTURES.items() if machine == platform.machine()), "amd64")
 
 
 def _run(*command: str) -> None:

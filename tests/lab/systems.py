@@ -41,8 +41,10 @@ class System:
         return sys.executable if self.root is None else str(self.root.python)
 
 
-_SUITES = {"debian12": "bookworm", "debian13": "trixie"}
+_SUITES = {"debian12": "bookworm", "debian13": "trixie", "sid": "sid"}
 NAMES = tuple(_SUITES)
+_RELEASED = ("debian12", "debian13")
+"""The default. Debian unstable changes daily, so the lab runs there only on request."""
 
 
 @functools.cache
@@ -58,13 +60,13 @@ def own() -> System:
 
 
 def chosen() -> tuple[str, ...]:
-    """Return the systems that GOSSIPSA_LAB_SYSTEMS names, parted by commas; without it all.
+    """Return the systems that GOSSIPSA_LAB_SYSTEMS names, parted by commas; without it the released ones.
 
     Raises:
         ValueError: there is no such system.
     """
     wanted = os.environ.get(SYSTEMS_ENVIRONMENT_NAME)
-    names = tuple(name.strip() for name in wanted.split(",")) if wanted else NAMES
+    names = tuple(name.strip() for name in wanted.split(",")) if wanted else _RELEASED
     unknown = [name for name in names if name not in NAMES]
     if unknown:
         raise ValueError(
