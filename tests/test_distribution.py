@@ -50,7 +50,8 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
         "examples/monitoring/dashboard.json",
     }
     assert wanted - documents == set()
-    assert [name for name in documents if name.endswith(".py")] == ["examples/addresses/hetzner.py"]
+    programs = {"examples/addresses/aws.py", "examples/addresses/hetzner.py"}
+    assert {name for name in documents if name.endswith(".py")} == programs
 
 
 def test_wheel_has_every_example_file_that_the_manual_links_to(wheel: Path) -> None:
