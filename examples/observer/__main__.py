@@ -6,6 +6,7 @@ import argparse
 import asyncio
 import signal
 import sys
+from importlib.util import find_spec
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -17,8 +18,12 @@ from examples.observer.screen import Screen
 from examples.observer.sockets import Sockets
 
 _DESCRIPTION = """\
-Joins a mesh of gossipsa gateways as a member that keeps no copies, and shows who is in it: a table on a
-terminal, a line for each change elsewhere. It needs the packages msgpack and pynacl, and nothing of gossipsa.
+Joins a mesh of gossipsa gateways, and shows who is in it: a table on a terminal, a line for each change
+elsewhere. It needs the packages msgpack and pynacl, and nothing of gossipsa.
+
+With --ike it is also a standby: it keeps copies, and takes over the demo clients of a gateway that dies. That
+needs the package cryptography too. Use --ike only in a demo mesh: the observer refuses to serve real clients,
+but it would receive their keys.
 """
 _EPILOG = """\
 Issue a mesh identity for it, as for a gateway:
@@ -32,8 +37,10 @@ and run it where the gateways reach it, over UDP and TCP:
   python -m examples.observer --key observer.key --identity observer.identity --trust trust \\
       --listen 192.0.2.50:7946 192.0.2.10:7946 192.0.2.20:7946
 
-Ctrl-C or SIGTERM makes it leave the mesh. It speaks protocol level 2 only. It lists gateways of version 0.1.0
-(level 1) without a level, but cannot talk to them, and they see it as flapping. Upgrade all gateways first.
+Ctrl-C or SIGTERM makes it leave the mesh. If it serves clients, it just exits, so that they fail over.
+
+It speaks protocol level 2 only. It lists gateways of version 0.1.0 (level 1) without a level, but cannot talk
+to them, and they see it as flapping. Upgrade all gateways first.
 
 Exit status: 0 after leaving, 1 if its mesh identity is revoked or used by another host, 2 for invalid input.
 """
@@ -71,18 +78,34 @@ def _arguments() -> argparse.Namespace:
         help="address at which gateways reach it, behind a NAT",
     )
     parser.add_argument(
+        "--ike",
+        type=_endpoint,
+        metavar="ADDRESS:PORT",
+        help="be a standby, with IKE and ESP in UDP at this address; the port must be the gateways' IKE port",
+    )
+    parser.add_argument(
         "seeds", type=_endpoint, nargs="+", metavar="SEED", help="address and port of a gateway"
     )
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.ike and ip_address(arguments.ike.address).is_unspecified:
+        parser.error(f"--ike {arguments.ike}: give the address to which clients are to be redirected")
+    if arguments.ike and find_spec("cryptography") is None:
+        parser.error("--ike needs the package cryptography: pip install cryptography")
+    return arguments
 
 
 async def _run(arguments: argparse.Namespace, acquaintances: Acquaintances) -> int:
     own = arguments.advertise or arguments.listen
     observer = Observer(acquaintances, own=own, seeds=arguments.seeds)
+    roles = None
+    if arguments.ike:
+        from examples.observer.standby.roles import Roles  # noqa: PLC0415 - only this needs cryptography
+
+        roles = Roles(observer, arguments.ike)
     stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    await Sockets(observer, arguments.listen, Screen(observer, acquaintances).show).run(stop)
+    await Sockets(observer, arguments.listen, Screen(observer, acquaintances, roles).show, roles).run(stop)
     if observer.end_reason:
         print(f"observer: {observer.end_reason}", file=sys.stderr)
     return int(bool(observer.end_reason))

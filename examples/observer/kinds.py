@@ -15,14 +15,31 @@ class Unsealed(IntEnum):
 
 
 class Message(IntEnum):
-    """The message types that an observer handles. The others concern replication and takeovers."""
+    """The message types that an observer handles or sends."""
 
     GOSSIP = 1
+    PUT_RECORDS = 2
+    ACKNOWLEDGE_RECORDS = 3
+    DROP_RECORDS = 4
+    UPDATE_COUNTERS = 5
+    CLAIM = 6
+    ANSWER_CLAIMS = 7
+    END_CLAIMS = 8
+    ANNOUNCE_OWNERSHIP = 9
+    ACKNOWLEDGE_OWNERSHIP = 10
     RECALL_RECORDS = 11
     RETURN_RECORDS = 12
+    RELEASE_RECORDS = 13
+    ACKNOWLEDGE_DROPS = 14
+    AMEND_RECORDS = 15
+    ACKNOWLEDGE_COUNTERS = 16
+    OFFER_CLIENTS = 30
+    ANSWER_OFFERS = 31
     OFFER_TRUST = 40
     PASS_TRUST = 41
     PASS_IDENTITIES = 42
+    TELL_VERDICTS = 60
+    ACKNOWLEDGE_VERDICTS = 61
 
 
 class Part(IntEnum):

@@ -1,4 +1,4 @@
-"""The logic of a member that holds no replicas: it handles packets and timers, and does no IO."""
+"""The logic of a mesh member: it handles packets and timers, and does no IO."""
 
 from __future__ import annotations
 
@@ -44,6 +44,9 @@ _MESSAGES: dict[int, Form] = {
     Part.FETCH: fields(array(number(), 8192)),
 }
 
+Extension = Callable[[str, bytes, list[Any], float], None]
+"""Handles a message about clients. Its arguments: the sender, its instance ID, the message, the time."""
+
 
 class Allowance:
     """A token bucket that holds one second's worth of tokens."""
@@ -82,9 +85,10 @@ class Observer:
         self.end_reason = ""
         """If not empty, the reason why the observer must exit without announcing that it leaves."""
         self._acquaintances = acquaintances
+        self._extension: Extension | None = None
         self._own = own
-        self._boot = draw(16)
-        self._sessions = Sessions(acquaintances, self._boot, draw=draw, send=self._send)
+        self.boot = draw(16)
+        self._sessions = Sessions(acquaintances, self.boot, draw=draw, send=self._send)
         self._places: dict[str, Endpoint] = {}
         self._source: Endpoint | None = None
         """The source of the datagram that is being handled."""
@@ -99,10 +103,20 @@ class Observer:
         self._updates, self._answers = Allowance(2_000), Allowance(4)
         address, port = own.packed()
         self._words = Update(
-            self.name, self._boot, 0, State.ALIVE, [], 0, address, port,
+            self.name, self.boot, 0, State.ALIVE, [], 0, address, port,
             metadata=_METADATA, identity=acquaintances.encoded,
         )  # fmt: skip
         self._say_of_ourselves()
+
+    def extend(self, metadata: object, extension: Extension) -> None:
+        """Publish other metadata, and pass the messages about clients on. Call this before the first tick."""
+        self._extension = extension
+        self._say_of_ourselves(metadata=pack(metadata))
+
+    def send(self, to: str, payload: bytes, now_s: float) -> None:
+        """Send an encoded message over TCP, unless the recipient is unknown."""
+        if self._acquaintances[to] is not None and to != self.name:
+            self._sessions.say(to, payload, kind=FRAME, now_s=now_s)
 
     def level(self, name: str, now_s: float) -> int | None:
         return self._sessions.level(name, now_s)
@@ -183,7 +197,7 @@ class Observer:
                 self._note(sender, boot, now_s)
                 for message in messages:
                     self._hear_gossip(sender, boot, message, now_s)
-            case [Message.RECALL_RECORDS, *_]:
+            case [Message.RECALL_RECORDS, *_] if self._extension is None:
                 # A restarted gateway waits for every member's answer, so send an empty one.
                 said = [Message.RETURN_RECORDS, [], True, _SHARDS]
                 self._sessions.say(sender, pack(said), kind=FRAME, now_s=now_s)
@@ -199,8 +213,10 @@ class Observer:
                 for identity in array(blob(0, 512), 64)(identities):
                     if self._acquaintances.renew(identity):
                         self._say_of_ourselves(incarnation=self._words.incarnation + 1, identity=identity)
-            case [int(), *_]:
-                pass  # Replication, takeover or a later version's message: not for an observer.
+            case [int(), *_] as other:
+                # Replication, takeover or a later version's message. A mere member ignores it.
+                if self._extension is not None:
+                    self._extension(sender, boot, other, now_s)
             case _:
                 raise Garbage("no message")
 
@@ -249,7 +265,7 @@ class Observer:
                 self._hear_ack(sender, boot, sequence, now_s)
             case Part.PING_REQUEST, [sequence, target]:
                 if target == self.name:
-                    self._say(sender, [[Part.INDIRECT_ACK, sequence, self._boot]], now_s=now_s)
+                    self._say(sender, [[Part.INDIRECT_ACK, sequence, self.boot]], now_s=now_s)
                 else:
                     self._prober.run_errand(sender, sequence, target, now_s)
             case Part.INDIRECT_ACK, [sequence, _]:
@@ -385,7 +401,7 @@ class Observer:
         told = list(updates)
         if member is not None and member.state in (State.SUSPECT, State.FAILED) and not told:
             told.append(member.claim(now_s, is_complete=False))
-        said = [Message.GOSSIP, [self._boot, messages, told]]
+        said = [Message.GOSSIP, [self.boot, messages, told]]
         room = PAYLOAD_BYTES_MAX - len(pack(said))
         for name in sorted(self._news, key=self._news.__getitem__, reverse=True):
             known = self.members.get(name)
@@ -406,7 +422,7 @@ class Observer:
     ) -> None:
         """Send messages without piggybacking, over TCP if they do not fit a datagram."""
         if messages or claims:
-            payload = pack([Message.GOSSIP, [self._boot, messages, claims]])
+            payload = pack([Message.GOSSIP, [self.boot, messages, claims]])
             kind = FRAME if over_stream or len(payload) > PAYLOAD_BYTES_MAX else DATAGRAM
             self._sessions.say(to, payload, kind=kind, now_s=now_s)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
+from typing import TYPE_CHECKING
 
 from examples.observer.form import Garbage, array, blob, fields, flag, number, unpack
 from examples.observer.identity import Acquaintances
@@ -11,6 +12,9 @@ from examples.observer.introductions import Endpoint
 from examples.observer.kinds import State
 from examples.observer.members import Member
 from examples.observer.observer import Observer
+
+if TYPE_CHECKING:
+    from examples.observer.standby.roles import Roles
 
 _METADATA = fields(number(), number(), array(blob(4, 16), 64), flag, number(), defaults=(False, 0))
 _REDRAW_S = 1.0
@@ -32,7 +36,8 @@ _HEAD = (
 class Screen:
     """Writes to standard output."""
 
-    def __init__(self, observer: Observer, acquaintances: Acquaintances) -> None:
+    def __init__(self, observer: Observer, acquaintances: Acquaintances, roles: Roles | None = None) -> None:
+        self._roles = roles
         self._observer = observer
         self._acquaintances = acquaintances
         self._drawn_s = 0.0
@@ -57,6 +62,8 @@ class Screen:
         own = self._acquaintances.own
         refused = ", ".join(f"{count} {why}" for why, count in self._observer.refused.most_common(3))
         said = f"{own.name} in {own.mesh}, {time.strftime('%H:%M:%S')}; refused: {refused or 'nothing'}"
+        if self._roles is not None:
+            said += f"; copies: {len(self._roles.replica.copies)}; clients: {len(self._roles.owner.served)}"
         return "\n".join((said, "", lines[0], *sorted(lines[1:])))
 
     def _row(self, member: Member, now_s: float) -> tuple[str, ...]:

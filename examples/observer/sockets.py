@@ -6,11 +6,15 @@ import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from examples.observer.form import Garbage
 from examples.observer.introductions import Endpoint
 from examples.observer.observer import TICK_S, Observer
 from examples.observer.sessions import DATAGRAM
+
+if TYPE_CHECKING:
+    from examples.observer.standby.roles import Roles
 
 _FRAME_BYTES_MAX = 1 << 20
 _HEAD_BYTES, _SHORT_BYTES_MAX = 10, 1_400
@@ -23,14 +27,35 @@ _CONNECT_S, _FRAME_S, _IDLE_S = 5.0, 20.0, 60.0
 _GOODBYES = 3
 
 
+class _IkeSocket(asyncio.DatagramProtocol):
+    """The UDP socket for IKE and ESP."""
+
+    def __init__(self, roles: Roles) -> None:
+        self.roles = roles
+        self.transport: asyncio.DatagramTransport | None = None
+
+    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
+        self.roles.hear_datagram(data, Endpoint(*addr[:2]), asyncio.get_running_loop().time())
+        self.flush()
+
+    def flush(self) -> None:
+        while self.transport is not None and self.roles.link.datagrams:
+            destination, data = self.roles.link.datagrams.popleft()
+            self.transport.sendto(data, destination)
+
+
 class Sockets(asyncio.DatagramProtocol):
     """Runs an observer until `stop` is set.
 
     Args:
         show: called after everything that may have changed something.
+        roles: makes the observer a standby.
     """
 
-    def __init__(self, observer: Observer, listen: Endpoint, show: Callable[[float], None]) -> None:
+    def __init__(
+        self, observer: Observer, listen: Endpoint, show: Callable[[float], None], roles: Roles | None = None
+    ) -> None:
+        self._ike = _IkeSocket(roles) if roles else None
         self._observer = observer
         self._listen = listen
         self._show = show
@@ -42,23 +67,32 @@ class Sockets(asyncio.DatagramProtocol):
         self._long_frames = asyncio.Semaphore(_LONG_FRAMES_MAX)
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Run the observer. Raises OSError if the port cannot be bound."""
+        """Run the observer. Raises OSError if a port cannot be bound."""
         loop = asyncio.get_running_loop()
         self._udp, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=self._listen)
         server = await asyncio.start_server(self._read_frames, *self._listen)
+        ike = self._ike
         try:
+            if ike:
+                ike.transport, _ = await loop.create_datagram_endpoint(lambda: ike, local_addr=ike.roles.ike)
             while not stop.is_set() and not self._observer.end_reason:
                 self._observer.tick(loop.time())
+                if ike:
+                    ike.roles.tick(loop.time())
                 self._flush()
                 with suppress(TimeoutError):
                     await asyncio.wait_for(stop.wait(), TICK_S)
-            for _ in range(0 if self._observer.end_reason else _GOODBYES):
+            # A member that leaves keeps its clients. To make them fail over, exit without a word.
+            is_silent = self._observer.end_reason or (ike and ike.roles.owner.served)
+            for _ in range(0 if is_silent else _GOODBYES):
                 self._observer.leave(loop.time())
                 self._flush()
                 await asyncio.sleep(TICK_S)
         finally:
             server.close()
             self._udp.close()
+            if ike and ike.transport:
+                ike.transport.close()
             for task in self._tasks:
                 task.cancel()
             readers = [task for task in self._connections if task]
@@ -80,6 +114,8 @@ class Sockets(asyncio.DatagramProtocol):
     def _flush(self) -> None:
         """Send the observer's queued packets. Frames are dropped if a gateway's queue is full."""
         assert self._udp is not None
+        if self._ike:
+            self._ike.flush()
         while self._observer.outgoing:
             place, way, packet = self._observer.outgoing.popleft()
             if way == DATAGRAM:
