@@ -141,6 +141,7 @@ class Record(NamedTuple):
     first_untaken: SentRequest | None = None
     found_ike_sa: IkeSpis | None = None
     route_offset: Any = 0
+    attachments: Any = ()
 
     @property
     def ike_sa(self) -> IkeSa:
