@@ -25,6 +25,8 @@ KINDS = {
     TextKind.IDENTITY: FileKind("a mesh identity", "it is for `gossipsa renew`, or `gateway.identity_file`"),
     TextKind.TRUST_LIST: FileKind("a trust list", "it is for `gossipsa trust`"),
     TextKind.TOKEN: FileKind("a join token", "it is for `gossipsa join`"),
+    TextKind.ENROLMENT_KEY: FileKind("an enrolment key", "it is for `gossipsa enrol`"),
+    TextKind.ENROLMENT_GRANT: FileKind("the authority's record of enrolment keys"),
     TextKind.AUTHORITY: FileKind("an authority's public key"),
     TextKind.AUTHORITY_KEY: FileKind("an authority's private key", "keep it off the gateways"),
     TextKind.GATEWAY_KEY: FileKind("a gateway's private key", "never copy it to another host"),

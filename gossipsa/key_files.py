@@ -6,12 +6,15 @@ import base64
 import logging
 import os
 import stat
+import sys
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.file_kinds import KINDS, recognise, wrong_kind
+from gossipsa.wire.enrolment_key import EnrolmentKey, decode_enrolment_key
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
 from gossipsa.wire.identity import MeshIdentity, decode_identity
 from gossipsa.wire.text_form import (
@@ -20,11 +23,15 @@ from gossipsa.wire.text_form import (
     TextKind,
     from_bare_text,
     from_text,
+    kind_of,
     saved_text,
     split_texts,
     to_text,
 )
 from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, TrustList, decode_trust_list
+
+STANDARD_INPUT = Path("-")
+"""Stands for standard input wherever a command reads a text from a file."""
 
 _PRIVATE_FILE_BYTES_MAX = 4096
 _TEXT_BYTES_MAX = 4 * TRUST_LIST_BYTES_MAX
@@ -38,6 +45,7 @@ _REMEDIES = {
     TextKind.IDENTITY: "Use the complete identity from `gossipsa authority issue` or `authority renew`",
     TextKind.TRUST_LIST: "Use a complete copy of the authority's file `trust`",
     TextKind.TOKEN: "Use the complete token that `gossipsa authority admit` printed",
+    TextKind.ENROLMENT_KEY: "Use the complete output of `gossipsa authority enrolment-key`",
     TextKind.AUTHORITY: "Use the complete public key that `gossipsa authority show` prints",
     TextKind.AUTHORITY_KEY: "Use the key file that `gossipsa authority init` or `rotate` created",
 }
@@ -277,10 +285,25 @@ def trust_list_text(trust_list: bytes) -> bytes:
     return to_text(TextKind.TRUST_LIST, trust_list).encode() + b"\n"
 
 
+def read_enrolment_key(file: Path) -> EnrolmentKey:
+    """Read an enrolment key. Raises ConfigurationError, which never quotes the key."""
+    if kind_of(str(file)) is TextKind.ENROLMENT_KEY:
+        raise ConfigurationError(
+            "the enrolment key was given on the command line, where other users can see it. Name a file that "
+            "contains it, or use - and pass it on standard input"
+        )
+    return take_text(TextKind.ENROLMENT_KEY, read_text(file), decode_enrolment_key, whence=file)
+
+
+def open_input(file: Path) -> AbstractContextManager[BinaryIO]:
+    """Open a file for reading, or standard input for `-`. Raises OSError."""
+    return nullcontext(sys.stdin.buffer) if file == STANDARD_INPUT else file.open("rb")
+
+
 def read_text(file: Path, bytes_max: int = _TEXT_BYTES_MAX) -> str:
     """The text of a file in UTF-8 or UTF-16. Raises ConfigurationError."""
     try:
-        with file.open("rb") as opened:
+        with open_input(file) as opened:
             return _read_saved(opened, file, bytes_max)
     except OSError as error:
         raise _file_error(file, "read", error) from None
@@ -292,7 +315,7 @@ def pasted_or_saved(pieces: Sequence[str]) -> tuple[str, Path | None]:
     A text that was wrapped and then pasted without quotes arrives in pieces. Raises ConfigurationError.
     """
     text = " ".join(pieces)
-    if ":" not in text and os.path.isfile(text):
+    if text == str(STANDARD_INPUT) or (":" not in text and os.path.exists(text)):
         return read_text(Path(text)), Path(text)
     return text, None
 

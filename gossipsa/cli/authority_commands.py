@@ -10,6 +10,13 @@ from pathlib import Path
 
 from gossipsa.cli.advice import advise, date
 from gossipsa.cli.asking import add_json, print_json
+from gossipsa.cli.enrolment_keys import (
+    add_enrolment_key,
+    create_enrolment_key,
+    grant_state,
+    moment,
+    recorded_grants,
+)
 from gossipsa.cli.issued_identities import (
     IssuedIdentities,
     begin_issued,
@@ -34,7 +41,7 @@ from gossipsa.key_files import read_identity, take_text, trust_list_text, write_
 from gossipsa.plain_text import plain
 from gossipsa.wire.authority import add_successor, end_level, first_trust_list, retire, revoke
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import SERIAL_BYTES
+from gossipsa.wire.identity import SERIAL_BYTES, EnrolledIdentity
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
@@ -88,16 +95,26 @@ def add_authority_commands(parser: argparse.ArgumentParser) -> None:
         help="refuse gateways that run version 0.1.0, which has a weaker handshake; recommended for every "
         "new mesh",
     )
-    add_admit(add_with_key("admit", admit_gateway, "Admit a gateway to the mesh, and print its join token."))
-    add_json(add("show", _show, "Show the trust list and the issued mesh identities."))
-    add_renew(
-        add_with_key("renew", renew_identities, "Renew the gateways' mesh identities before they expire.")
+    init.add_argument(
+        "--if-missing", action="store_true", help="if this mesh exists here, keep it and print its public key"
     )
+    add_admit(add_with_key("admit", admit_gateway, "Admit a gateway to the mesh, and print its join token."))
+    add_enrolment_key(
+        add_with_key(
+            "enrolment-key", create_enrolment_key, "Create a secret with which gateways join unattended."
+        )
+    )
+    add_json(add("show", _show, "Show the trust list and the issued mesh identities."))
+    add_renew(add_with_key("renew", _renew, "Renew the gateways' mesh identities before they expire."))
     revoked = add_with_key("revoke", _revoke, "Revoke a gateway's mesh identity.")
     which = revoked.add_mutually_exclusive_group(required=True)
     which.add_argument("--name", help="revoke every identity issued so far for the gateway with this name")
     which.add_argument("--identity", type=Path, metavar="FILE", help="revoke only the identity in this file")
-    which.add_argument("--serial", metavar="HEX", help="revoke only the identity with this serial number")
+    which.add_argument(
+        "--serial",
+        metavar="HEX",
+        help="revoke only the identity with this serial number, or an enrolment key and its gateways",
+    )
     revoked.add_argument(
         "--unlisted", action="store_true", help="accept a name or serial number that is not in `trust.issued`"
     )
@@ -128,9 +145,12 @@ def _add_dry_run(parser: argparse.ArgumentParser) -> None:
 
 def _init(options: argparse.Namespace) -> None:
     if options.trust.exists():
+        if options.if_missing and (trust := read_own_trust_list(options.trust)).mesh == options.mesh:
+            print(to_text(TextKind.AUTHORITY, trust.signer))
+            return
         raise ConfigurationError(
             f"{options.trust}: already exists, so there is a mesh here. `gossipsa authority show` describes "
-            "it. To create another mesh, use another directory"
+            "it. To create another mesh, use another directory. In scripts, add --if-missing"
         )
     seed = os.urandom(SIGNING_KEY_BYTES)
     authority = SigningKey.from_seed(seed)
@@ -160,6 +180,17 @@ def _files(options: argparse.Namespace) -> str:
     return key + ("" if options.trust == TRUST_FILE else f" --trust {options.trust}")
 
 
+def _renew(options: argparse.Namespace) -> None:
+    trust = read_own_trust_list(options.trust)
+    grants = recorded_grants(options.trust, trust)
+    if not options.identity and any(grant.serial not in trust.revoked_serials for grant in grants):
+        advise(
+            "warning: gateways that joined with an enrolment key are not recorded here until their first "
+            "renewal. To include them, pass the output of `gossipsa enrolled --export` with --identity FILE"
+        )
+    renew_identities(options)
+
+
 def _revoke(options: argparse.Namespace) -> None:
     trust = read_own_trust_list(options.trust)
     issued = issued_under(options.trust, trust)
@@ -174,15 +205,33 @@ def _revoke(options: argparse.Namespace) -> None:
                 f"{options.identity}: this identity was not issued by an authority of {options.trust} (mesh "
                 f"{trust.mesh}). Nothing was revoked"
             )
+        if isinstance(identity, EnrolledIdentity):
+            raise ConfigurationError(
+                f"{options.identity}: shares its serial number with all gateways of its enrolment key, so "
+                f"nothing was revoked. Use --name '{identity.name}', or for all of them "
+                f"--serial {identity.serial.hex()}"
+            )
         serials = (identity.serial,)
     else:
         serials = (_serial(options.serial),)
     hit = [one for one in issued.identities if one.name in names or one.serial in serials]
-    if not hit and not options.unlisted and options.identity is None:
+    grants = recorded_grants(options.trust, trust)
+    keys = [grant for grant in grants if grant.serial in serials]
+    if not hit and any(grant.delegation.allows(name) for grant in grants for name in names):
+        advise(
+            f"warning: only an enrolment key allows the name {options.name}, so it may be misspelt. "
+            "`gossipsa trust` shows which gateway is expelled"
+        )
+    elif not hit and not keys and not options.unlisted and options.identity is None:
         _check_unlisted(options.name or options.serial, issued, issued_file(options.trust))
     now_s = int(time.time())
     changed = revoke(trust, open_key(options), serials=serials, names=names, now_s=now_s)
     _put_out(options, changed)
+    for grant in keys:
+        advise(
+            f"the new list refuses enrolment key {grant.serial.hex()}, and expels the gateways that joined "
+            "with it and have not been renewed since"
+        )
     for one in hit:
         before = trust.refusal(one, now_s=now_s)
         verb = (
@@ -298,6 +347,19 @@ def _show(options: argparse.Namespace) -> None:
         print_table(("GATEWAY", "SERIAL", "EXPIRES", "STATUS"), rows)
     else:
         print(f"No issued identities are recorded in {issued_file(options.trust)}.")
+    keys = [
+        (
+            grant.serial.hex(),
+            " ".join(grant.delegation.names),
+            str(grant.delegation.gateways_max),
+            moment(grant.delegation.closes_s),
+            grant_state(grant, trust, now_s=int(time.time())),
+        )
+        for grant in recorded_grants(options.trust, trust)
+    ]
+    if keys:
+        print()
+        print_table(("ENROLMENT KEY", "NAMES", "MAX GATEWAYS", "EXPIRES", "STATUS"), keys)
 
 
 def _as_json(file: Path, trust: TrustList) -> dict[str, object]:
@@ -318,6 +380,16 @@ def _as_json(file: Path, trust: TrustList) -> dict[str, object]:
                 "refusal": refusal.value if (refusal := trust.refusal(identity, now_s=now_s)) else "",
             }
             for identity in issued_under(file, trust).identities
+        ],
+        "enrolment_keys": [
+            {
+                "serial": grant.serial.hex(),
+                "names": list(grant.delegation.names),
+                "max_gateways": grant.delegation.gateways_max,
+                "ends": grant.delegation.closes_s,
+                "state": grant_state(grant, trust, now_s=now_s),
+            }
+            for grant in recorded_grants(file, trust)
         ],
     }
 

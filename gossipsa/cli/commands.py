@@ -36,6 +36,7 @@ _GROUPS = {
         ),
         ("init", "init:add_init", "Configure this gateway and print its enrolment request."),
         ("join", "join:add_join", "Join the mesh with a token from `authority admit`."),
+        ("enrol", "enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
         ("doctor", "doctor:add_doctor", "Find problems on this gateway and in the mesh."),
     ),
     "Monitor": (
@@ -58,6 +59,7 @@ _GROUPS = {
     "Manage keys and mesh identities": (
         ("renew", "renew:add_renew", "Install renewed mesh identities on all gateways."),
         ("trust", "trust:add_trust", "Install a new trust list on all gateways."),
+        ("enrolled", "enrolled:add_enrolled", "List the gateways that joined with an enrolment key."),
         ("genkey", "gateway_key:add_genkey", "Create a gateway key and print its enrolment request."),
         ("request", "gateway_key:add_request", "Print the enrolment request for an existing key."),
     ),

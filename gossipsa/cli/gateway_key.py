@@ -24,6 +24,9 @@ def add_genkey(parser: argparse.ArgumentParser) -> None:
         help="create the key at `gateway.private_key_file` of this configuration",
     )
     where.add_argument("--out", type=Path, metavar="KEY", help="create the key in this file")
+    parser.add_argument(
+        "--if-missing", action="store_true", help="if the key exists, keep it and print its request"
+    )
     parser.set_defaults(command=_genkey)
 
 
@@ -42,6 +45,9 @@ def add_request(parser: argparse.ArgumentParser) -> None:
 def _genkey(options: argparse.Namespace) -> None:
     seed = os.urandom(SEED_BYTES)
     file = options.out or private_key_file_of(options.config)
+    if options.if_missing and file.exists():
+        _print_request(read_gateway_keys(file))
+        return
     write_gateway_key(file, seed)
     _print_request(GatewayKeys.from_seed(seed))
     advise(

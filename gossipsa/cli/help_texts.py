@@ -95,6 +95,20 @@ HELP = {
         ("Join with a pasted token", "sudo gossipsa join 'gossipsa-token:...'"),
         ("Install the token from a file, and start nothing", "sudo gossipsa join --no-start gw1.token"),
     ),
+    "enrol": _help(
+        "Does the work of `init`, `authority admit` and `join` without the authority and without prompts. "
+        "The enrolment key is not stored. All gateways of the mesh must run version 0.3.0 or later. See "
+        "docs/deployments/fleet.md.",
+        "You can repeat the command: a gateway that has a valid mesh identity keeps it, even if the key has "
+        "expired. A newer key renews an identity that came from an enrolment key.",
+        ("Join with a key from a file", "sudo gossipsa enrol /run/enrolment.key --site ams1"),
+    ),
+    "enrolled": _help(
+        "Reads this gateway's state directory. A gateway leaves the list when the authority renews or "
+        "revokes its identity.",
+        ("List the gateways", "sudo gossipsa enrolled"),
+        ("Save their identities for a renewal", "sudo gossipsa enrolled --export > enrolled"),
+    ),
     "authority": _help(
         "The authority is a signing key that decides which gateways belong to the mesh. Keep it off the "
         "gateways, for example on your own machine. These commands need no network and no daemon. They use "
@@ -118,6 +132,15 @@ HELP = {
         (
             "Override the name, and save the token",
             "gossipsa authority admit --name gw2 'gossipsa-request:...' > gw2.token",
+        ),
+    ),
+    "authority enrolment-key": _help(
+        "With the key, a host runs `gossipsa enrol` and joins the mesh while the authority is offline. Keep "
+        "it secret. The other gateways enforce its names, number of gateways and expiry. `gossipsa authority "
+        "revoke --serial` revokes it.",
+        (
+            "Allow three gateways to join within a day",
+            "gossipsa authority enrolment-key --name 'vpn-*' --max-gateways 3 --seed vpn.example.net",
         ),
     ),
     "authority issue": _help(

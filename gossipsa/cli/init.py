@@ -64,7 +64,7 @@ class HostFound:
     """The settings of strongswan.conf."""
 
 
-class _Labels(NamedTuple):
+class Labels(NamedTuple):
     """What a gateway asks the authority to put into its mesh identity."""
 
     name: str
@@ -74,6 +74,13 @@ class _Labels(NamedTuple):
 
 def add_init(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of the command."""
+    add_setup_options(parser)
+    parser.add_argument("--dry-run", action="store_true", help="show the changes, and write nothing")
+    parser.set_defaults(command=_init)
+
+
+def add_setup_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that describe the gateway, which `gossipsa enrol` has too."""
     add_config(parser)
     parser.add_argument("--name", help="this gateway's name, unique in the mesh (default: the host name)")
     parser.add_argument("--site", help="this gateway's location; replicas at other sites are preferred")
@@ -115,8 +122,26 @@ def add_init(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--vici", type=Path, metavar="SOCKET", help="the path of charon's VICI socket (default: detected)"
     )
-    parser.add_argument("--dry-run", action="store_true", help="show the changes, and write nothing")
-    parser.set_defaults(command=_init)
+
+
+def wanted_labels(arguments: argparse.Namespace) -> Labels:
+    """The gateway's name, site and zone: from the options, or else as before. Raises ConfigurationError."""
+    joined, requested = _earlier_labels(arguments.config)
+    return _labels(arguments, joined or requested)
+
+
+def configure_host(arguments: argparse.Namespace) -> bool:
+    """Write the configuration of gossipsa and charon, as `init` does. Returns True if gossipsa's changed."""
+    options = _setup_options(arguments)
+    survey = survey_host(options.vici)
+    advise_survey(survey)
+    plan, _ = make_plan(survey, options)
+    _apply(plan)
+    advise_warnings(plan.warnings)
+    advise_suggestions(plan.suggestions)
+    if plan.steps:
+        advise_steps(plan.steps)
+    return plan.files[0].is_changed
 
 
 def _init(arguments: argparse.Namespace) -> None:
@@ -169,7 +194,7 @@ def _with_enrolment(plan: Plan, planned: Configuration, *, is_member: bool) -> l
     return [*plan.steps, *enrolment, *plan.last_steps]
 
 
-def _request(configuration: Configuration, labels: _Labels) -> str:
+def _request(configuration: Configuration, labels: Labels) -> str:
     """The request as text. Creates the private key if there is none."""
     key_file = configuration.private_key_file
     if not key_file.exists():
@@ -195,23 +220,23 @@ def _request(configuration: Configuration, labels: _Labels) -> str:
     return text
 
 
-def _earlier_labels(config: Path) -> tuple[_Labels | None, _Labels | None]:
+def _earlier_labels(config: Path) -> tuple[Labels | None, Labels | None]:
     """The labels of the gateway's mesh identity, and those of its last request."""
     joined = requested = None
     with suppress(ConfigurationError):
         configuration = load_configuration(config)
         with suppress(ConfigurationError):
             identity = read_identity(configuration.identity_file)
-            joined = _Labels(identity.name, identity.site, identity.zone)
+            joined = Labels(identity.name, identity.site, identity.zone)
         file = configuration.private_key_file.with_name(_REQUEST_FILE)
         request = take_text(TextKind.REQUEST, read_text(file), decode_gateway_request, whence=file)
-        requested = _Labels(request.name, request.site, request.zone)
+        requested = Labels(request.name, request.site, request.zone)
     return joined, requested
 
 
-def _labels(arguments: argparse.Namespace, earlier: _Labels | None) -> _Labels:
-    given = {key: value for key in _Labels._fields if (value := getattr(arguments, key)) is not None}
-    labels = (earlier or _Labels(socket.gethostname().partition(".")[0]))._replace(**given)
+def _labels(arguments: argparse.Namespace, earlier: Labels | None) -> Labels:
+    given = {key: value for key in Labels._fields if (value := getattr(arguments, key)) is not None}
+    labels = (earlier or Labels(socket.gethostname().partition(".")[0]))._replace(**given)
     if not 0 < len(labels.name) <= _NAME_MAX or not is_printable(labels.name) or labels.name == "localhost":
         raise ConfigurationError(
             f"{labels.name!r} cannot be a gateway's name. Give a unique name of up to {_NAME_MAX} printable "

@@ -27,7 +27,7 @@ from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.authority import issue
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import SEEDS_MAX, GatewayRequest, JoinToken, decode_gateway_request
-from gossipsa.wire.identity import SERIAL_BYTES, IdentityRequest, MeshIdentity
+from gossipsa.wire.identity import SERIAL_BYTES, EnrolledIdentity, IdentityRequest, MeshIdentity
 from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
 from gossipsa.wire.text_form import TextKind, to_text
 from gossipsa.wire.trust import Refusal, TrustList
@@ -50,7 +50,8 @@ def add_issue(parser: argparse.ArgumentParser) -> None:
         required=True,
         nargs="+",
         metavar="TEXT",
-        help="the output of `gossipsa genkey` or `gossipsa request`, or a file that contains it",
+        help="the output of `gossipsa genkey` or `gossipsa request`, a file that contains it, or - "
+        "for standard input",
     )
     parser.add_argument(
         "--out", type=Path, metavar="FILE", help="write the identity to FILE instead of standard output"
@@ -63,7 +64,7 @@ def add_admit(parser: argparse.ArgumentParser) -> None:
         "request",
         nargs="+",
         metavar="REQUEST",
-        help="the output of `gossipsa init`, or a file that contains it",
+        help="the output of `gossipsa init`, a file that contains it, or - for standard input",
     )
     parser.add_argument("--name", help="the gateway's name, unique in the mesh (default: from the request)")
     parser.add_argument(
@@ -77,7 +78,7 @@ def add_admit(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--seed",
         action="append",
-        type=_seed,
+        type=seed_argument,
         default=[],
         metavar="HOST[:PORT]",
         help="the address or DNS name of a gateway to use as a seed, besides those admitted here (default "
@@ -95,7 +96,8 @@ def add_renew(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="FILE",
-        help="also renew the identities in these files; needed for those issued by version 0.1.0",
+        help="also renew the identities in these files; needed for gateways that joined with an enrolment "
+        "key (`gossipsa enrolled --export`), and for those issued by version 0.1.0",
     )
     parser.add_argument(
         "--out",
@@ -123,7 +125,7 @@ def read_own_trust_list(file: Path) -> TrustList:
 
 def issue_identity(options: argparse.Namespace) -> None:
     """`gossipsa authority issue`."""
-    _check_days(options.days)
+    check_days(options.days)
     request = _take_request(options.request, whence="--request")
     trust = read_own_trust_list(options.trust)
     identity = _issue_one(options, trust, request, name=options.name, site=options.site, zone=options.zone)
@@ -144,7 +146,7 @@ def issue_identity(options: argparse.Namespace) -> None:
 
 def admit_gateway(options: argparse.Namespace) -> None:
     """`gossipsa authority admit`: prints a token with a new identity, the trust list and seeds."""
-    _check_days(options.days)
+    check_days(options.days)
     request = _take_request(options.request, whence="the request")
     name = request.name if options.name is None else options.name
     if not name:
@@ -161,7 +163,7 @@ def admit_gateway(options: argparse.Namespace) -> None:
         zone=request.zone if options.zone is None else options.zone,
     )
     given = [each for each in options.seed if isinstance(each, Endpoint)]
-    seeds = [*given, *_seeds(options.trust, trust, but=identity)]
+    seeds = [*given, *known_seeds(options.trust, trust, now_s=identity.not_before_s, but=identity.name)]
     names = dict.fromkeys(str(each) for each in options.seed if isinstance(each, SeedName))
     token = JoinToken(
         identity=encode(identity),
@@ -185,13 +187,24 @@ def admit_gateway(options: argparse.Namespace) -> None:
 
 def renew_identities(options: argparse.Namespace) -> None:
     """`gossipsa authority renew`: new identities with the same names and keys, and a later expiry."""
-    _check_days(options.days)
+    check_days(options.days)
     trust = read_own_trust_list(options.trust)
     given = [identity for file in options.identity for identity in read_identities(file)]
+    for identity in given:
+        if isinstance(identity, EnrolledIdentity) and not (
+            identity.mesh == trust.mesh and trust.has_known(identity.authority) and identity.is_within_limits
+        ):
+            raise ConfigurationError(
+                f"--identity: no enrolment key of mesh {trust.mesh} allows the identity of {identity.name}. "
+                "Nothing was renewed. Use the output of `gossipsa enrolled --export` in this mesh"
+            )
     issued = issued_under(options.trust, trust)
     latest: dict[str, MeshIdentity] = {}
     for identity in sorted((*issued.identities, *given), key=lambda each: each.not_before_s):
-        latest[identity.name] = identity
+        former = latest.get(identity.name)
+        is_in_force = former is not None and trust.refusal(former, now_s=identity.not_before_s) is None
+        if former is None or not is_in_force or not former.outranks(identity):
+            latest[identity.name] = identity
     unknown = sorted(set(options.name) - latest.keys())
     if unknown:
         raise ConfigurationError(
@@ -294,12 +307,11 @@ def _take_request(pieces: Sequence[str], *, whence: str) -> GatewayRequest:
     return take_text(TextKind.REQUEST, text, decode_gateway_request, whence=file or whence)
 
 
-def _seeds(trust_file: Path, trust: TrustList, *, but: MeshIdentity) -> Iterable[Endpoint]:
+def known_seeds(trust_file: Path, trust: TrustList, *, now_s: int, but: str = "") -> Iterable[Endpoint]:
     """The addresses of the other admitted gateways whose identities are valid."""
-    now_s = but.not_before_s
     identities = issued_under(trust_file, trust).identities
     valid = {each.name for each in identities if trust.refusal(each, now_s=now_s) is None}
-    return [place for name, place in known_places(trust_file) if name in valid and name != but.name]
+    return [place for name, place in known_places(trust_file) if name in valid and name != but]
 
 
 def _list(trust_file: Path, identity: MeshIdentity, place: Endpoint | None) -> None:
@@ -324,12 +336,14 @@ def _names(identities: Iterable[MeshIdentity]) -> str:
     return ", ".join(identity.name for identity in identities)
 
 
-def _check_days(days: int) -> None:
+def check_days(days: int) -> None:
+    """Raise ConfigurationError unless `--days` is in range."""
     if not 1 <= days <= DAYS_MAX:
         raise ConfigurationError(f"--days is {days}, but must be 1 to {DAYS_MAX}")
 
 
-def _seed(text: str) -> Endpoint | SeedName:
+def seed_argument(text: str) -> Endpoint | SeedName:
+    """Parse the value of `--seed`."""
     try:
         return parse_seed(text)
     except ValueError as error:

@@ -45,6 +45,7 @@ from gossipsa.key_files import (
 from gossipsa.seeds import SeedName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import Invitation, decode_token
+from gossipsa.wire.identity import EnrolledIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.text_form import TextKind, to_text
 
@@ -52,6 +53,10 @@ Read = TypeVar("Read")
 
 _WAIT_S = 30.0
 _POLL_S = 0.2
+_ENROLMENT_CAUSES = (
+    ". The gateways also refuse an enrolment key that is revoked or used up, and any such key before version "
+    "0.3.0: look for `identity-refused` in their logs"
+)
 
 
 def add_join(parser: argparse.ArgumentParser) -> None:
@@ -61,23 +66,47 @@ def add_join(parser: argparse.ArgumentParser) -> None:
         "token",
         nargs="+",
         metavar="TOKEN",
-        help="the output of `gossipsa authority admit`, or a file that contains it",
+        help="the output of `gossipsa authority admit`, a file that contains it, or - for standard input",
     )
-    parser.add_argument(
-        "--no-start", action="store_true", help="write the files, but do not start gossipsa or restart charon"
-    )
+    add_start_options(parser)
     parser.set_defaults(command=_join)
 
 
-def _join(options: argparse.Namespace) -> None:
-    configuration = load_configuration(options.config)
-    invitation = _take_token(options.token)
-    _check(configuration, invitation)
-    _write(configuration, invitation)
-    own, trust = invitation.identity, invitation.trust
-    print(
-        f"Installed the identity of {own.name} in mesh {trust.mesh}. It expires on {date(own.not_after_s)}."
+def add_start_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `install_and_start`."""
+    parser.add_argument(
+        "--no-start", action="store_true", help="write the files, but do not start gossipsa or restart charon"
     )
+    parser.add_argument(
+        "--no-wait",
+        action="store_true",
+        help="do not wait for another gateway to answer; for hosts that may start before their seeds",
+    )
+    parser.add_argument(
+        "--restart-charon",
+        action="store_true",
+        help="if charon needs a restart, restart it even if that disconnects clients",
+    )
+
+
+def _join(options: argparse.Namespace) -> None:
+    install_and_start(options, _take_token(options.token))
+
+
+def install_and_start(
+    options: argparse.Namespace, invitation: Invitation, *, is_reconfigured: bool = True
+) -> None:
+    """Install a mesh identity, start gossipsa, and check charon.
+
+    Args:
+        is_reconfigured: False leaves a running gossipsa alone, unless this call changes one of its files.
+    """
+    configuration = load_configuration(options.config)
+    _check(configuration, invitation)
+    is_changed = _write(configuration, invitation)
+    own, trust = invitation.identity, invitation.trust
+    verb = "Installed" if is_changed else "Kept"
+    print(f"{verb} the identity of {own.name} in mesh {trust.mesh}. It expires on {date(own.not_after_s)}.")
     advise(
         *(f"trusted authority: {to_text(TextKind.AUTHORITY, authority)}" for authority in trust.authorities)
     )
@@ -85,11 +114,13 @@ def _join(options: argparse.Namespace) -> None:
         advise(f"gossipsa was not started. Run it under a supervisor: gossipsa run --config {options.config}")
         _prepare_charon(configuration, may_restart=False)
         return
-    start_gossipsa()
+    if is_changed or is_reconfigured or unit_that_runs(GOSSIPSA_UNITS[1:]) is None:
+        start_gossipsa()
     if configuration.gateway.addresses.own and has_systemd(ADDRESSES_UNIT):
         enable(ADDRESSES_UNIT)
-    _prepare_charon(configuration, may_restart=True)
-    _wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)
+    _prepare_charon(configuration, may_restart=True, may_interrupt=options.restart_charon)
+    if not options.no_wait:
+        _wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)
 
 
 def _take_token(pieces: Sequence[str]) -> Invitation:
@@ -138,14 +169,20 @@ def _present(read: Callable[[Path], Read], file: Path) -> Read | None:
         return None
 
 
-def _write(configuration: Configuration, invitation: Invitation) -> None:
+def _write(configuration: Configuration, invitation: Invitation) -> bool:
+    """Write the files that differ from the invitation. Returns True if there were any."""
     trust_file = configuration.trust_file
     present = _present(read_trust_list, trust_file)
-    if present is None or present.version < invitation.trust.version:
+    needs_trust = present is None or present.version < invitation.trust.version
+    if needs_trust:
         write_file(trust_file, trust_list_text(encode(invitation.trust)))
-    write_file(configuration.identity_file, identity_text(encode(invitation.identity)))
-    if invitation.all_seeds and not (configuration.gateway.seeds or configuration.seed_names):
+    needs_identity = _present(read_identity, configuration.identity_file) != invitation.identity
+    if needs_identity:
+        write_file(configuration.identity_file, identity_text(encode(invitation.identity)))
+    needs_seeds = bool(invitation.all_seeds) and not (configuration.gateway.seeds or configuration.seed_names)
+    if needs_seeds:
         _fill_in_seeds(configuration.file, invitation.all_seeds)
+    return needs_trust or needs_identity or needs_seeds
 
 
 def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint | SeedName]) -> None:
@@ -157,7 +194,7 @@ def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint | SeedName]) -> None:
         advise(f"warning: the seeds were not written to {file}: {error}")
 
 
-def _prepare_charon(configuration: Configuration, *, may_restart: bool) -> None:
+def _prepare_charon(configuration: Configuration, *, may_restart: bool, may_interrupt: bool = False) -> None:
     """Check that charon runs with gossipsa's settings. Restart it if that interrupts nothing."""
     if configuration.charon is None:
         return
@@ -167,9 +204,9 @@ def _prepare_charon(configuration: Configuration, *, may_restart: bool) -> None:
     reason = why_restart(survey)
     unit = unit_that_runs(CHARON_UNITS) if may_restart and reason else None
     cost = restart_cost(survey) if reason else None
-    if unit is not None and not steps and cost is None:
+    if unit is not None and not steps and (cost is None or may_interrupt):
         restart(unit)
-        advise(f"restarted {unit}, which had no clients")
+        advise(f"restarted {unit}" + ("" if cost else ", which had no clients"))
         survey = _wait_for_charon(vici)
         if (reason := why_restart(survey)) or survey.charon is None:
             reason = reason or "charon is not running"
@@ -239,4 +276,5 @@ def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> Non
             f"no other gateway answered within {_WAIT_S:.0f} s. Check that UDP and TCP port {own.port} is "
             f"open in both directions between {own} and {', '.join(map(str, seeds))}. `gossipsa doctor` "
             "looks for other causes"
+            + (_ENROLMENT_CAUSES if isinstance(invitation.identity, EnrolledIdentity) else "")
         )

@@ -14,6 +14,7 @@ from nacl import pwhash
 
 from gossipsa.cli.authority_key_file import is_sealed, read_authority_key, write_authority_key
 from gossipsa.errors import ConfigurationError
+from gossipsa.key_files import open_input
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import saved_text
 
@@ -27,7 +28,7 @@ def add_passphrase(parser: argparse.ArgumentParser, prefix: str, whose: str) -> 
         f"--{prefix}passphrase-file",
         type=Path,
         metavar="FILE",
-        help=f"read the passphrase {whose} from the first line of FILE",
+        help=f"read the passphrase {whose} from the first line of FILE (- for standard input)",
     )
     source.add_argument(
         f"--no-{prefix}passphrase",
@@ -69,7 +70,7 @@ def _read_passphrase(file: Path | None, key: Path, *, is_new: bool) -> tuple[byt
     """The passphrases to try. Version 0.1.0 took a file's byte-order mark as part of the passphrase."""
     if file is not None:
         try:
-            with file.open("rb") as opened:
+            with open_input(file) as opened:
                 data = opened.read(_PASSPHRASE_BYTES_MAX)
         except OSError as error:
             raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None

@@ -530,6 +530,7 @@ class Gateway:
             self._port.seal(to, trust_message, channel, now_ns=now_ns)
 
     def _send_renewed(self, *, now_ns: int) -> None:
+        self._renewed.record_enrolled(now_ns=now_ns)
         if self._renewed.take_renewed():
             self._introductions.reintroduce()
             self._swim.reintroduce(now_ns=now_ns)

@@ -172,6 +172,13 @@ _TRUST = (
         "This gateway's mesh identity expires within 30 days.",
         action="Run `gossipsa authority renew`, then `gossipsa renew FILE` on any gateway.",
     ),
+    EventKind(
+        "gateway-enrolled",
+        "info",
+        "enrolled with an enrolment key",
+        "This gateway admitted a mesh identity that was signed with an enrolment key, and had not stored it "
+        "before. The detail names the key.",
+    ),
     EventKind("identity-renewed", "info", "mesh identity renewed", "A renewed mesh identity was accepted."),
     EventKind(
         "own-identity-refused",
@@ -188,7 +195,9 @@ _TRUST = (
         "Another host presented a mesh identity that is not valid here. The detail gives the reason: it "
         "has expired or was revoked, is malformed or badly signed (`not genuine`), is from an `other "
         "mesh` or an `unknown authority`, was issued to `another name` or to `our own name`, was "
-        "`superseded` by a newer one, or did not fit (`keyring full`).",
+        "`superseded` by a newer one, or did not fit (`keyring full`). An identity from an enrolment key "
+        "is also refused for a name or date `beyond its enrolment key`, if it is new and the `enrolment key "
+        "expired`, or if too many gateways have enrolled (`enrolment key used up`).",
         action="If the host should be a member, check both clocks and trust list versions, and issue a "
         "new identity if needed. Otherwise stop gossipsa on that host.",
         is_repeated=True,

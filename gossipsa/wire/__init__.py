@@ -4,7 +4,7 @@ docs/internals/protocol.md specifies the formats. Start with `sessions` for the 
 for the trust model.
 
 - Encoding: `codec`, `levels` (compatibility with older releases), `text_form`.
-- Trust: `identity`, `trust`, `authority`, `enrolment`, `keyring`, `calendar`.
+- Trust: `identity`, `trust`, `authority`, `enrolment`, `enrolment_key`, `keyring`, `calendar`.
 - Keys: `gateway_keys`, `key_pair`, `signing`.
 - First contact and handshakes: `introduction`, `handshake`, `greetings`, `noise`, `noise_handshake`,
   `old_handshake`.

@@ -57,7 +57,7 @@ def issue(
             or a value is invalid.
         IdentityError: mesh, name, site and zone are too long together.
     """
-    _check_trusted(trust, authority)
+    check_trusted(trust, authority)
     assert len(serial) == SERIAL_BYTES
     try:
         unsigned = msgspec.convert(
@@ -100,7 +100,7 @@ def revoke(
         AuthorityError: the authority is not in the trust list, or the list is full.
         TrustError: the encoded list would be too long.
     """
-    _check_trusted(trust, authority)
+    check_trusted(trust, authority)
     revoked = {entry.name: entry.until_s for entry in trust.revoked_names}
     revoked.update((GatewayName(name), max(now_s, revoked.get(GatewayName(name), 0))) for name in names)
     return _next(
@@ -122,7 +122,7 @@ def add_successor(trust: TrustList, authority: SigningKey, successor: bytes) -> 
     Raises:
         AuthorityError: `authority` is not in the list, `successor` already is, or the list is full.
     """
-    _check_trusted(trust, authority)
+    check_trusted(trust, authority)
     if successor in trust.authorities:
         raise AuthorityError("this authority is already in the trust list")
     return _next(
@@ -139,7 +139,7 @@ def retire(trust: TrustList, authority: SigningKey, retired: bytes) -> TrustList
     Raises:
         AuthorityError: one of the two authorities is not in the list, or they are the same.
     """
-    _check_trusted(trust, authority)
+    check_trusted(trust, authority)
     if retired == authority.public:
         raise AuthorityError(
             "an authority cannot retire itself; sign with the key of another trusted authority"
@@ -151,7 +151,8 @@ def retire(trust: TrustList, authority: SigningKey, retired: bytes) -> TrustList
     )
 
 
-def _check_trusted(trust: TrustList, authority: SigningKey) -> None:
+def check_trusted(trust: TrustList, authority: SigningKey) -> None:
+    """Raise AuthorityError unless the key is one of the trust list's authorities."""
     if authority.public not in trust.authorities:
         raise AuthorityError(
             "this authority key is not in the trust list; use the key and the trust list of the same mesh"

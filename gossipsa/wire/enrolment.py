@@ -28,6 +28,7 @@ from gossipsa.wire.identity import (
 from gossipsa.wire.trust import TRUST_LIST_BYTES_MAX, TrustList, decode_trust_list
 
 SEEDS_MAX = 8
+SeedText = Annotated[str, Meta(max_length=260)]
 
 
 class EnrolmentError(PeerError):
@@ -50,7 +51,7 @@ class JoinToken(Value, frozen=True):
     trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
     seeds: Annotated[tuple[Endpoint, ...], Meta(max_length=SEEDS_MAX)]
     """The endpoints of other gateways in the mesh."""
-    seed_names: Annotated[tuple[Annotated[str, Meta(max_length=260)], ...], Meta(max_length=SEEDS_MAX)] = ()
+    seed_names: Annotated[tuple[SeedText, ...], Meta(max_length=SEEDS_MAX)] = ()
     """Further seeds, each as `NAME:PORT` with a DNS name. Versions before 0.3.0 ignore them."""
 
 
@@ -94,11 +95,12 @@ def decode_token(data: bytes) -> Invitation:
         identity=decode_identity(token.identity),
         trust=decode_trust_list(token.trust_list),
         seeds=token.seeds,
-        seed_names=tuple(map(_seed_name, token.seed_names)),
+        seed_names=tuple(map(seed_name, token.seed_names)),
     )
 
 
-def _seed_name(text: str) -> SeedName:
+def seed_name(text: str) -> SeedName:
+    """Parse `NAME:PORT` from a token or an enrolment key. Raises EnrolmentError."""
     with suppress(ValueError):
         if isinstance(seed := parse_seed(text), SeedName):
             return seed

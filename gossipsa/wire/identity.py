@@ -6,6 +6,7 @@ is public: only the gateway that has the private keys can authenticate with it.
 
 from __future__ import annotations
 
+from fnmatch import fnmatchcase
 from typing import Annotated
 
 import msgspec
@@ -21,6 +22,8 @@ from gossipsa.wire.signing import SIGNATURE_BYTES, SIGNING_KEY_BYTES, Domain, Si
 IDENTITY_BYTES_MAX = 512
 """Maximum size of an encoded identity. Non-ASCII names may reach it with fewer than 64 characters each."""
 SERIAL_BYTES = 8
+ENROLLED_MAX = 4_096
+"""The most gateways that one enrolment key can allow."""
 UNIX_S_MAX = 1 << 40
 """About 35,000 years after 1970."""
 
@@ -77,7 +80,68 @@ class MeshIdentity(Value, frozen=True):
             (self.mesh, self.name) == (former.mesh, former.name)
             and self.has_keys_of(former)
             and self.not_before_s > former.not_before_s
+            and self.outranks(former)
         )
+
+    def outranks(self, other: MeshIdentity) -> bool:
+        """True if this identity replaces another of the same name.
+
+        The later one wins, except that an enrolment key never displaces what an authority has signed.
+        """
+        own, others = ((not isinstance(each, EnrolledIdentity), each.not_before_s) for each in (self, other))
+        return own > others
+
+    @property
+    def authorised_s(self) -> int:
+        """When the authority signed. A revocation by name from this time on covers the identity."""
+        return self.not_before_s
+
+
+class Delegation(Value, frozen=True):
+    """An authority's permission for an enrolment key to sign mesh identities, and its limits.
+
+    Raises:
+        ValueError: a name is not printable.
+    """
+
+    key: SigningPublic
+    """The public half of the enrolment key."""
+    names: Annotated[tuple[Label, ...], Meta(min_length=1, max_length=16)]
+    """Shell patterns, of which a gateway's name must match one."""
+    gateways_max: Annotated[int, Meta(ge=1, le=ENROLLED_MAX)]
+    issued_s: UnixSeconds
+    closes_s: UnixSeconds
+    """The last second in which a new gateway can enrol."""
+    signature: Signature
+    """Made by the authority, over `delegation_statement`."""
+
+    def __post_init__(self) -> None:
+        if not all(map(is_printable, self.names)):
+            raise ValueError("names must be printable, without leading or trailing spaces")
+
+    def allows(self, name: str) -> bool:
+        """True if a gateway may take this name."""
+        return any(fnmatchcase(name, pattern) for pattern in self.names)
+
+
+class EnrolledIdentity(MeshIdentity, frozen=True):
+    """A mesh identity whose `signature` was made with an enrolment key. Versions before 0.3.0 refuse it.
+
+    The delegation fixes `mesh`, `serial` and `not_after_s`. The key's holder chooses the other fields, so
+    `not_before_s` does not prove when the gateway enrolled.
+    """
+
+    delegation: Delegation
+
+    @property
+    def authorised_s(self) -> int:
+        return self.delegation.issued_s
+
+    @property
+    def is_within_limits(self) -> bool:
+        """True if the delegation covers the name and the time of issue."""
+        limits = self.delegation
+        return limits.issued_s <= self.not_before_s <= limits.closes_s and limits.allows(self.name)
 
 
 class IdentityRequest(Value, frozen=True):
@@ -89,6 +153,9 @@ class IdentityRequest(Value, frozen=True):
 
 
 _IDENTITY_DECODER: Decoder[MeshIdentity] = Decoder(MeshIdentity)
+_ENROLLED_DECODER: Decoder[EnrolledIdentity] = Decoder(EnrolledIdentity)
+_ENROLLED_HEADER = bytes([0x90 + len(EnrolledIdentity.__struct_fields__)])
+"""The MessagePack header of an array with the fields of an `EnrolledIdentity`."""
 _REQUEST_DECODER: Decoder[IdentityRequest] = Decoder(IdentityRequest)
 
 
@@ -101,13 +168,15 @@ def decode_identity(data: bytes) -> MeshIdentity:
     if len(data) > IDENTITY_BYTES_MAX:
         raise IdentityError(f"a mesh identity must have at most {IDENTITY_BYTES_MAX} bytes, not {len(data)}")
     try:
-        identity = _IDENTITY_DECODER.decode(data)
+        identity = (_ENROLLED_DECODER if data.startswith(_ENROLLED_HEADER) else _IDENTITY_DECODER).decode(
+            data
+        )
     except MessageDecodeError as error:
         raise IdentityError(f"invalid mesh identity: {error}") from None
     # Require the canonical encoding, so that identities can be compared as bytes.
     if encode(identity) != data:
         raise IdentityError("invalid mesh identity: the encoding is not canonical")
-    if not is_signed(identity.authority, Domain.IDENTITY, _statement(identity), identity.signature):
+    if not _is_genuine(identity):
         raise IdentityError(
             f"the mesh identity of {identity.name} is not signed by the authority that it names"
         )
@@ -121,7 +190,9 @@ def sign_identity(unsigned: MeshIdentity, authority: SigningKey) -> MeshIdentity
         IdentityError: the result would exceed IDENTITY_BYTES_MAX.
     """
     named = msgspec.structs.replace(unsigned, authority=authority.public)
-    signed = msgspec.structs.replace(named, signature=authority.sign(Domain.IDENTITY, _statement(named)))
+    signed = msgspec.structs.replace(
+        named, signature=authority.sign(Domain.IDENTITY, identity_statement(named))
+    )
     if len(encode(signed)) > IDENTITY_BYTES_MAX:
         raise IdentityError("mesh, name, site and zone are too long together; shorten one of them")
     return signed
@@ -158,7 +229,25 @@ def is_printable(text: str) -> bool:
     return text.isprintable() and text == text.strip()
 
 
-def _statement(identity: MeshIdentity) -> bytes:
+def delegation_statement(mesh: str, serial: bytes, not_after_s: int, delegation: Delegation) -> bytes:
+    """Return what an authority signs to create an enrolment key."""
+    unsigned = msgspec.structs.replace(delegation, signature=bytes(SIGNATURE_BYTES))
+    return encode((mesh, serial, not_after_s, unsigned))
+
+
+def _is_genuine(identity: MeshIdentity) -> bool:
+    signer = identity.authority
+    if isinstance(identity, EnrolledIdentity):
+        delegation = identity.delegation
+        statement = delegation_statement(identity.mesh, identity.serial, identity.not_after_s, delegation)
+        if not is_signed(signer, Domain.DELEGATION, statement, delegation.signature):
+            return False
+        signer = delegation.key
+    return is_signed(signer, Domain.IDENTITY, identity_statement(identity), identity.signature)
+
+
+def identity_statement(identity: MeshIdentity) -> bytes:
+    """Return what the signature of a mesh identity covers."""
     return encode(msgspec.structs.replace(identity, signature=bytes(SIGNATURE_BYTES)))
 
 

@@ -10,11 +10,11 @@ from gossipsa.wire.calendar import Calendar
 from gossipsa.wire.codec import encode
 from gossipsa.wire.gateway_keys import GatewayKeys
 from gossipsa.wire.handshake import key_hint
-from gossipsa.wire.identity import IdentityError, MeshIdentity, decode_identity
+from gossipsa.wire.identity import EnrolledIdentity, IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.introduction import endpoint_statement
 from gossipsa.wire.key_pair import KeyPair
 from gossipsa.wire.signing import Domain, is_signed
-from gossipsa.wire.trust import Refusal, TrustList
+from gossipsa.wire.trust import CLOCK_TOLERANCE_S, Refusal, TrustList
 
 PEERS_MAX = 4_096
 """Maximum number of peers. Each needs an identity signed by an authority, and a name has one entry."""
@@ -63,6 +63,10 @@ class Keyring:
     A peer is removed only when its identity is revoked, expires or loses its authority. A flood of valid
     identities can fill the keyring up to PEERS_MAX, but evicts no peer.
 
+    The holder of an expired enrolment key could backdate new identities. Once a key has expired, a gateway
+    that it enrolled is therefore admitted only if it is vouched for: by a member that has admitted it, by
+    this gateway's stored state, or by answering at the address of a seed.
+
     Implements `swim.credentials.Credentials`.
 
     Args:
@@ -92,6 +96,7 @@ class Keyring:
         self._by_hint: dict[bytes, Peer] = {}
         self._by_encoded: dict[bytes, Peer] = {}
         self._refused: list[RefusedIdentity] = []
+        self._enrolled: dict[GatewayName, Peer] = {}
 
     @property
     def name(self) -> GatewayName:
@@ -163,7 +168,8 @@ class Keyring:
     def admit(self, name: GatewayName, identity: bytes) -> bool:
         """Validate and store a gateway's identity; see `swim.credentials.Credentials.admit`.
 
-        Of two identities with different keys, the one issued later wins.
+        Of two identities with different keys, the one issued later wins. The identity must come from a
+        member, which thereby vouches for it.
         """
         known = self._peers.get(name)
         if known is not None and known.encoded == identity:
@@ -176,7 +182,7 @@ class Keyring:
             return self._refuse(name, "not genuine")
         if shown.name != name:
             return self._refuse(name, "another name")
-        return self._judge(shown, identity, known)
+        return self._judge(shown, identity, known, is_vouched=True)
 
     def verify(self, signer: GatewayName, statement: bytes, signature: bytes) -> bool:
         """True if the gateway signed this statement about membership, under the identity known for it."""
@@ -185,7 +191,7 @@ class Keyring:
             identity.signing_key, Domain.MEMBERSHIP, statement, signature
         )
 
-    def meet(self, encoded: bytes) -> Met | None:
+    def meet(self, encoded: bytes, *, is_vouched: bool = False) -> Met | None:
         """Like `admit`, for the name in the identity. Return None if it is forged or of another mesh."""
         known = self._by_encoded.get(encoded)
         if known is not None:
@@ -197,7 +203,7 @@ class Keyring:
         except IdentityError:
             self._refuse("", "not genuine")
             return None
-        is_admitted = self._judge(shown, encoded, self._peers.get(shown.name))
+        is_admitted = self._judge(shown, encoded, self._peers.get(shown.name), is_vouched=is_vouched)
         return Met(shown, is_admitted) if shown.mesh == self.mesh else None
 
     # Changes of trust and time
@@ -245,7 +251,12 @@ class Keyring:
         refused, self._refused = tuple(self._refused), []
         return refused
 
-    def _judge(self, shown: MeshIdentity, encoded: bytes, known: Peer | None) -> bool:
+    def take_enrolled(self) -> tuple[Peer, ...]:
+        """Return and clear the peers with an `EnrolledIdentity` that were admitted since the last call."""
+        enrolled, self._enrolled = tuple(self._enrolled.values()), {}
+        return enrolled
+
+    def _judge(self, shown: MeshIdentity, encoded: bytes, known: Peer | None, *, is_vouched: bool) -> bool:
         refusal = self._trust.refusal(shown, now_s=self.calendar.now_s)
         if refusal is Refusal.EXPIRED and known is not None and known.identity.renews(shown):
             # The gateway was offline when its identity was renewed, and has not received the new one yet.
@@ -254,8 +265,12 @@ class Keyring:
             return self._refuse(shown.name, refusal.value)
         if shown.name == self.name:
             return self._refuse(shown.name, "our own name")
-        if known is not None and shown.not_before_s <= known.identity.not_before_s:
+        if known is not None and not shown.outranks(known.identity):
             return shown.has_keys_of(known.identity) or self._refuse(shown.name, "superseded")
+        if isinstance(shown, EnrolledIdentity) and (limit := self._limit(shown, is_vouched=is_vouched)):
+            return (known is not None and shown.has_keys_of(known.identity)) or self._refuse(
+                shown.name, limit
+            )
         if known is None and len(self._peers) >= PEERS_MAX:
             return self._refuse(shown.name, "keyring full")
         self._remove(shown.name)
@@ -263,7 +278,17 @@ class Keyring:
         self._peers[shown.name] = peer
         self._by_hint[key_hint(self.mesh, shown.name, shown.exchange_key)] = peer
         self._by_encoded[encoded] = peer
+        if isinstance(shown, EnrolledIdentity):
+            self._enrolled[shown.name] = peer
         return True
+
+    def _limit(self, shown: EnrolledIdentity, *, is_vouched: bool) -> str | None:
+        """Return the limit of its enrolment key that admitting this identity would exceed, if any."""
+        if not is_vouched and self.calendar.now_s > shown.delegation.closes_s + CLOCK_TOLERANCE_S:
+            return "enrolment key expired"
+        identities = (self.own, *(peer.identity for peer in self._peers.values()))
+        siblings = sum(each.serial == shown.serial and each.name != shown.name for each in identities)
+        return "enrolment key used up" if siblings >= shown.delegation.gateways_max else None
 
     def _refuse(self, name: str, reason: str) -> bool:
         if len(self._refused) < _REFUSALS_KEPT_MAX:
@@ -271,6 +296,7 @@ class Keyring:
         return False
 
     def _remove(self, name: GatewayName) -> None:
+        self._enrolled.pop(name, None)
         peer = self._peers.pop(name, None)
         if peer is not None:
             del self._by_hint[key_hint(self.mesh, name, peer.identity.exchange_key)]

@@ -22,6 +22,7 @@ class Domain(Enum):
 
     IDENTITY = b"gossipsa identity 1\0"
     IDENTITY_REQUEST = b"gossipsa identity request 1\0"
+    DELEGATION = b"gossipsa delegation 1\0"
     TRUST_LIST = b"gossipsa trust list 1\0"
     SUCCESSION = b"gossipsa succession 1\0"
     MEMBERSHIP = b"gossipsa membership 1\0"

@@ -17,6 +17,7 @@ from gossipsa.errors import PeerError
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.identity import (
+    EnrolledIdentity,
     Label,
     MeshIdentity,
     Serial,
@@ -57,6 +58,7 @@ class Refusal(Enum):
     REVOKED = "revoked"
     NOT_YET_VALID = "not yet valid"
     EXPIRED = "expired"
+    BEYOND_ENROLMENT_KEY = "beyond its enrolment key"
 
     @property
     def remedy(self) -> str:
@@ -71,6 +73,7 @@ _REMEDIES = {
         "that signed the identity was retired: request a new identity"
     ),
     Refusal.REVOKED: "request a new identity, with a new private key if the old one may have been stolen",
+    Refusal.BEYOND_ENROLMENT_KEY: "enrol with a key that allows this name and has not expired",
     Refusal.NOT_YET_VALID: "synchronise this host's clock (NTP)",
     Refusal.EXPIRED: "renew it with `gossipsa authority renew`, or request a new identity",
 }
@@ -126,6 +129,8 @@ class TrustList(Value, frozen=True):
             return Refusal.UNKNOWN_AUTHORITY
         if self.is_revoked(identity):
             return Refusal.REVOKED
+        if isinstance(identity, EnrolledIdentity) and not identity.is_within_limits:
+            return Refusal.BEYOND_ENROLMENT_KEY
         if now_s + CLOCK_TOLERANCE_S < identity.not_before_s:
             return Refusal.NOT_YET_VALID
         if now_s > identity.not_after_s:
@@ -134,7 +139,7 @@ class TrustList(Value, frozen=True):
 
     def is_revoked(self, identity: MeshIdentity) -> bool:
         """Return True if the identity is revoked, by serial or by name."""
-        return self.takes_back(identity.name, identity.serial, identity.not_before_s)
+        return self.takes_back(identity.name, identity.serial, identity.authorised_s)
 
     def takes_back(self, name: str, serial: bytes, issued_s: int) -> bool:
         """Like `is_revoked`, given only an identity's name, serial and issue time."""

@@ -18,10 +18,12 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import identity_text, read_identities, read_text
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import GatewayRequest, JoinToken, decode_gateway_request, decode_token
-from gossipsa.wire.identity import make_request
+from gossipsa.wire.enrolment_key import decode_enrolment_key, decode_grant
+from gossipsa.wire.identity import decode_identity, make_request
 from tests.authorities import TRUST, identity_of, keys_of
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of
+from tests.wire.test_enrolment_key import KEY, enrolled
 
 _BYTES_MAX = 4096
 _PLACE = Endpoint(IPv4Address("192.0.2.1"), 7946)
@@ -59,6 +61,21 @@ def targets() -> Iterator[Target]:
         syntax=Syntax.MESSAGEPACK,
         growth=400,
     )
+    for name, decode, seed in (
+        ("enrolment-key", decode_enrolment_key, encode(KEY)),
+        ("enrolment-grant", decode_grant, encode(KEY.grant)),
+        ("enrolled-identity", decode_identity, enrolled("vpn-1")),
+    ):
+        yield Target(
+            name=name,
+            run=decode,
+            refuses=(PeerError,),
+            seeds=(seed,),
+            input_bytes_max=_BYTES_MAX,
+            covers=(name_of(decode),),
+            syntax=Syntax.MESSAGEPACK,
+            growth=400,
+        )
     yield Target(
         name="strongswan-conf",
         run=_settings_of_file,

@@ -144,6 +144,21 @@ class IssuedIdentity(msgspec.Struct):
     """Why the identity is not valid; empty if it is."""
 
 
+class RecordedEnrolmentKey(msgspec.Struct):
+    """The limits of an enrolment key."""
+
+    serial: str
+    """Its serial number in hexadecimal, which the identities that it signs share."""
+    names: list[str]
+    """The patterns of the gateway names that it allows."""
+    max_gateways: int
+    """How many gateways it can enrol."""
+    ends: int
+    """When it expires, in Unix seconds."""
+    state: str
+    """`valid`, `expired`, `revoked`, or `retired` if its authority was retired."""
+
+
 class AuthorityState(msgspec.Struct):
     """The output of `authority show`."""
 
@@ -161,6 +176,8 @@ class AuthorityState(msgspec.Struct):
     """The revoked gateway names."""
     issued: list[IssuedIdentity]
     """The identities that are recorded beside the trust list."""
+    enrolment_keys: list[RecordedEnrolmentKey]
+    """The enrolment keys that were created here."""
 
 
 class Output(NamedTuple):

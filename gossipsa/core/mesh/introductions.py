@@ -239,7 +239,7 @@ class Introductions:
         call = self._by_nonce.get(introduction.nonce)
         if call is None:
             raise IntroductionError("unsolicited answer")
-        met = self._keyring.meet(introduction.identity)
+        met = self._keyring.meet(introduction.identity, is_vouched=call.kind is CallKind.SEED)
         if met is None:
             return None
         if met.identity.name == self._keyring.name:

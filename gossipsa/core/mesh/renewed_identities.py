@@ -4,6 +4,9 @@ The operator gives all of them to one gateway. Each gateway that learns a new id
 others, and a gateway that receives its own starts to use it. A gateway that was down gets its identity when
 it returns, because its membership entry still shows the old one.
 
+Identities that were signed with an enrolment key are stored and gossiped in the same way, so that all
+gateways still know them after the key has expired (see `Keyring`).
+
 An identity is public, and useless without the gateway's private keys, so any gateway may forward it.
 """
 
@@ -88,7 +91,18 @@ class RenewedIdentities:
         unknown = [encoded for encoded in identities if encoded not in known]
         if sender is not None:
             unknown = unknown[: self._looks.take(sender, len(unknown), now_ns)]
-        news = [encoded for encoded in unknown if self._learn(encoded)]
+        self._spread([encoded for encoded in unknown if self._learn(encoded)], now_ns)
+
+    def record_enrolled(self, *, now_ns: int) -> None:
+        """Store and gossip the identities from enrolment keys that the keyring has newly admitted."""
+        news = [peer for peer in self._keyring.take_enrolled() if self._newest.get(peer.name) != peer.encoded]
+        for peer in news:
+            self._newest[peer.name] = peer.encoded
+            detail = f"enrolment key {peer.identity.serial.hex()}"
+            self._outbox.report("gateway-enrolled", gateway=peer.name, detail=detail)
+        self._spread([peer.encoded for peer in news], now_ns)
+
+    def _spread(self, news: Sequence[bytes], now_ns: int) -> None:
         if news:
             # Drop the identities of expelled gateways.
             gone = [name for name in self._newest if self._keyring.identity_of(name) is None]
@@ -143,7 +157,7 @@ class RenewedIdentities:
                 self._outbox.report("identity-renewed", detail=_describe(identity))
         else:
             before = self._keyring.identity_of(identity.name)
-            self._keyring.meet(encoded)
+            self._keyring.meet(encoded, is_vouched=True)
             is_news = before != identity == self._keyring.identity_of(identity.name)
         if is_news:
             self._newest[identity.name] = encoded
