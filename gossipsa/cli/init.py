@@ -23,6 +23,7 @@ from gossipsa.cli.host_setup.plan import FilePlan, Plan, can_write, read_if_pres
 from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.survey import survey_host
+from gossipsa.cli.host_setup.toml_edit import parse_setting
 from gossipsa.cli.plan_view import (
     advise_file,
     advise_steps,
@@ -104,6 +105,7 @@ def add_setup_options(parser: argparse.ArgumentParser) -> None:
             "SERVICE=ADDRESS",
             "an address on another LAN that moves with a service address",
         ),
+        ("--set", "TABLE.KEY=VALUE", "any other setting of gossipsa.toml, with the value in TOML syntax"),
     ):
         parser.add_argument(
             option, metavar=metavar, action="append", default=[], help=f"{purpose}; repeatable"
@@ -284,6 +286,7 @@ def _setup_options(arguments: argparse.Namespace) -> SetupOptions:
         address_method=arguments.address_method,
         address_command=words,
         pools=dict(pools),
+        settings=tuple(_parsed("--set", each, parse_setting) for each in arguments.set),
     )
 
 

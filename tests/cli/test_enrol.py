@@ -113,3 +113,18 @@ def test_manual_enrolment_works_through_pipes_and_twice(operator, pipe):
         assert operator.type("genkey", "--config", operator.config("a"), "--if-missing") == 0
         keys.add(operator.printed)
     assert len(keys) == 1
+
+
+def test_set_writes_any_setting_and_refuses_an_unknown_one(operator):
+    options = ("--listen", "192.0.2.1", "--set", 'mesh.seeds=["192.0.2.2"]', "--set", "log.level=debug")
+    operator.init("a", *options)
+    before = files(operator, "a")
+    assert [str(seed) for seed in load_configuration(operator.config("a")).gateway.seeds] == [
+        "192.0.2.2:7946"
+    ]
+    assert (
+        operator.type("init", "--config", operator.config("a"), "--set", "log.levle=1") == EXIT_CONFIGURATION
+    )
+    assert "levle" in operator.said
+    operator.init("a", *options)
+    assert files(operator, "a") == before

@@ -72,6 +72,7 @@ OBJECTS: dict[type, str] = {
     json_outputs.Sample: "Metric sample",
     json_outputs.RevokedName: "Revoked name",
     json_outputs.IssuedIdentity: "Issued identity",
+    json_outputs.RecordedEnrolmentKey: "Enrolment key",
     ConnectionReport: "Agent connection",
     EventLine: "Log line",
 }

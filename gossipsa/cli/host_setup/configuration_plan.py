@@ -82,6 +82,8 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
         _start_file(plan, editor, survey, options)
     else:
         read_toml(options.config)
+    for table, key, value in options.settings:
+        editor.set(table, key, value, "")
     if options.listen is not None:
         editor.set("gateway", "listen", str(options.listen), "The mesh port, UDP and TCP.")
     if options.advertise is not None:

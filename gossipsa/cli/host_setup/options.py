@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from gossipsa.cli.host_setup.toml_edit import TomlValue
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
 
 
@@ -26,3 +27,5 @@ class SetupOptions:
     address_method: str | None = None
     address_command: tuple[str, ...] = ()
     pools: Mapping[str, IpNetwork] = field(default_factory=dict)
+    settings: tuple[tuple[str, str, TomlValue], ...] = ()
+    """Further settings of gossipsa.toml, each as table, key and value."""

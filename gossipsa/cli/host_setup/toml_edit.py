@@ -38,6 +38,20 @@ def toml_text(value: TomlValue) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
+def parse_setting(text: str) -> tuple[str, str, TomlValue]:
+    """Parse `TABLE.KEY=VALUE`. A value that is not valid TOML is a string. Raises ValueError."""
+    found = re.fullmatch(r"([a-z_]+)\.([a-z_0-9]+)=(.+)", text)
+    if found is None:
+        raise ValueError("expected TABLE.KEY=VALUE, such as replication.replicas=3")
+    table, key, written = found.groups()
+    try:
+        value = tomllib.loads(f"value = {written}")["value"]
+        toml_text(value)
+    except (tomllib.TOMLDecodeError, TypeError, RecursionError):
+        value = written
+    return table, key, value
+
+
 def set_key(text: str, table: str, key: str, value: TomlValue | None) -> str:
     """Return the text with a key of a top-level table set, or removed if the value is None.
 
