@@ -42,6 +42,11 @@ def add_drain(parser: argparse.ArgumentParser) -> None:
     _add_json(parser)
     parser.add_argument("--wait", action="store_true", help="wait until all clients have moved")
     parser.add_argument(
+        "--until-restart",
+        action="store_true",
+        help="end the drain when the daemon restarts, as after a reboot or in a new pod",
+    )
+    parser.add_argument(
         "--timeout",
         type=float,
         default=_TIMEOUT_S,
@@ -64,7 +69,8 @@ def _add_json(parser: argparse.ArgumentParser) -> None:
 
 
 def _drain(options: argparse.Namespace) -> None:
-    ask(options.config, "drain")
+    # An older daemon refuses a field that it does not know.
+    ask(options.config, "drain", **({"until_restart": True} if options.until_restart else {}))
     if options.wait:
         _wait_until_drained(options.config, timeout_s=options.timeout, as_json=options.json)
     elif options.json:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import argparse
 import os
+import signal
+from pathlib import Path
 
 from gossipsa.backends.ha_guard.attachment import attach, detach
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.ha_guard.sockets import make_exclusive
 from gossipsa.backends.kernel.architecture import require_supported
-from gossipsa.backends.strongswan.settings import HA_PORT
+from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
 from gossipsa.cli.asking import add_config
 from gossipsa.errors import GossipsaError
 
@@ -26,12 +28,17 @@ def add_ha_guard(parser: argparse.ArgumentParser) -> None:
         ("attach", _attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
         ("detach", _detach, "Remove the guard. Local users can then read keys that charon sends."),
         ("hold", _hold, "Make the HA socket exclusive (used by gossipsa-hold.service)."),
+        ("keep", _keep, "Keep the HA socket open while the daemon restarts, without systemd."),
         ("disable-charon", _disable, "Before uninstalling: disable the charon settings that `init` wrote."),
         ("restore-charon", _restore, "After reinstalling: undo `disable-charon`."),
     ):
         added[name] = actions.add_parser(name, help=text, description=text, allow_abbrev=False)
         added[name].set_defaults(command=action)
     add_config(added["status"])
+    add_config(added["keep"])
+    added["keep"].add_argument(
+        "directory", type=Path, metavar="DIRECTORY", help="the directory of `gossipsa run --share-ha-socket`"
+    )
     added["attach"].add_argument(
         "--user",
         action="append",
@@ -77,6 +84,19 @@ def _hold(_: argparse.Namespace) -> None:
     with inherited:
         make_exclusive(inherited)
     print("the HA socket is now exclusive: no other socket can share its port")
+
+
+def _keep(options: argparse.Namespace) -> None:
+    from gossipsa.daemon.config import load_configuration
+    from gossipsa.daemon.shared_ha_socket import KEEPER, share_ha_socket
+
+    charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
+    local, remote = (charon.ha_local, charon.ha_remote) if charon else (HA_LOCAL, HA_REMOTE)
+    endings = {signal.SIGTERM, signal.SIGINT}
+    signal.pthread_sigmask(signal.SIG_BLOCK, endings)
+    with share_ha_socket(options.directory, KEEPER, local=local, remote=remote):
+        print(f"keeping the HA socket {local} open, and offering it in {options.directory}", flush=True)
+        signal.sigwait(endings)
 
 
 def _disable(_: argparse.Namespace) -> None:

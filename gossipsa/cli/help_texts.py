@@ -340,6 +340,11 @@ HELP = {
         "Works only when systemd passes the socket.",
         ("The command of gossipsa-hold.service", "gossipsa ha-guard hold"),
     ),
+    "ha-guard keep": _help(
+        "Runs until it is terminated. It replaces gossipsa.socket in a container: the port stays bound, and "
+        "charon's messages queue, while either this command or the daemon restarts.",
+        ("Keep the socket for `gossipsa run --share-ha-socket /run/ha`", "gossipsa ha-guard keep /run/ha"),
+    ),
     "ha-guard disable-charon": _help(
         "Renames the settings file that `gossipsa init` wrote, so that charon stops sending keys after its "
         "next restart. Removing the package runs this.",

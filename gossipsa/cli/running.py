@@ -8,6 +8,7 @@ import gc
 import linecache
 import os
 import sys
+from pathlib import Path
 
 from gossipsa.cli.asking import add_config
 
@@ -19,6 +20,13 @@ def add_run(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="stop the running daemon once this one has loaded, and replace it; under systemd, use "
         "`gossipsa restart` instead",
+    )
+    parser.add_argument(
+        "--share-ha-socket",
+        type=Path,
+        metavar="DIRECTORY",
+        help="without systemd: share the HA socket with `gossipsa ha-guard keep DIRECTORY`, so that it stays "
+        "open while the daemon restarts",
     )
     parser.set_defaults(command=_run)
 
@@ -37,7 +45,7 @@ def _run(options: argparse.Namespace) -> None:
     gc.freeze()
     gc.set_threshold(*thresholds)
     _give_back_free_memory()
-    run_daemon(configuration, replaces=options.replace)
+    run_daemon(configuration, replaces=options.replace, ha_socket_directory=options.share_ha_socket)
     # A successor may be waiting for this process to exit. Freeing many clients' state would take seconds.
     sys.stdout.flush()
     os._exit(0)

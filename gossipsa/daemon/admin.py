@@ -79,6 +79,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """If true, only this gateway answers, and no other is asked."""
     program: str | None = None
     """The path of the gossipsa program to run, if it is not the one that is running."""
+    until_restart: bool = False
+    """If true, the drain is not saved, and so ends when the daemon restarts."""
 
 
 _QUESTIONS = frozenset(
@@ -100,6 +102,7 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """Starts (True) or ends (False) a drain. Returns why that could not be saved, or an empty string."""
     offer: Callable[[ClientId, ClientState], Awaitable[None]] | None
     """Adds a client directly; None if clients come from the IKE daemon. Raises GossipsaError."""
+    drain_until_restart: Callable[[], Awaitable[None]] | None = None
     renew: Callable[[tuple[MeshIdentity, ...]], Awaitable[None]] | None = None
     """Distributes renewed mesh identities of any gateways; None if unsupported."""
     address: Callable[[str, str, str], Awaitable[None]] | None = None
@@ -160,6 +163,8 @@ class AdminRequests:
                 await self._actions.renew(take_identities(request.identities or "", whence="identities"))
             case "address" if self._actions.address is not None:
                 await self._actions.address(request.address or "", request.action or "", request.to or "")
+            case "drain" if request.until_restart and self._actions.drain_until_restart is not None:
+                await self._actions.drain_until_restart()
             case "drain" | "undrain":
                 forgetful = await self._actions.drain(request.op == "drain")
                 if forgetful:
@@ -352,10 +357,11 @@ def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:
 def _listen(path: Path) -> socket.socket:
     _remove_stale(path)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-    # Use the umask: with chmod, another user could connect between bind and chmod.
-    former_mask = os.umask(0o177)
+    former_mask = os.umask(0o077)
     try:
-        path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        # Use the umask: with chmod, another user could connect between bind and chmod.
+        os.umask(0o177)
         listener.bind(str(path))
         listener.listen(_BACKLOG)
     except OSError as error:

@@ -32,7 +32,9 @@ OPERATIONS = {
     "trust": Operation("Installs a newer trust list, and distributes it to the mesh.", ("trust",)),
     "renew": Operation("Distributes renewed mesh identities to their gateways.", ("identities",)),
     "address": Operation("Moves, pins or unpins a service address.", ("address", "action", "to")),
-    "drain": Operation("Starts moving all clients to other gateways, and stops taking clients over."),
+    "drain": Operation(
+        "Starts moving all clients to other gateways, and stops taking clients over.", ("until_restart",)
+    ),
     "undrain": Operation("Ends a drain."),
     "leave": Operation("Leaves the mesh and stops the daemon."),
     "restart": Operation(

@@ -170,9 +170,10 @@ def _interpreter(program: Path) -> list[str]:
 
 
 def _exit_ends_service() -> bool:
-    """Whether exiting would end the service: as PID 1 of a container, or if the main PID cannot change."""
+    """Whether exiting would end the service: in a container, or if the main PID cannot change."""
     is_told = "NOTIFY_SOCKET" in os.environ or REPLACE in sys.orig_argv
-    return os.getpid() == 1 or (os.getppid() == 1 and not is_told)
+    # In a pod that shares its PID namespace, a container's first process has no visible parent.
+    return os.getpid() == 1 or os.getppid() == 0 or (os.getppid() == 1 and not is_told)
 
 
 def addressee(environment: Mapping[str, str]) -> int:

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from importlib import import_module
+from pathlib import Path
 
 import msgspec
 import trio
@@ -31,6 +32,7 @@ from gossipsa.daemon.graceful_restart import Successor, addressee, end_running
 from gossipsa.daemon.hardening import harden_process
 from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.daemon.service import Service, open_service
+from gossipsa.daemon.shared_ha_socket import DAEMON, share_ha_socket
 from gossipsa.daemon.supervisor import (
     HA_SOCKET_NAME,
     feed_watchdog,
@@ -45,11 +47,14 @@ from gossipsa.wire.levels import OLDEST_LEVEL
 logger = logging.getLogger(__name__)
 
 
-def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
+def run_daemon(
+    configuration: Configuration, *, replaces: bool = False, ha_socket_directory: Path | None = None
+) -> None:
     """Run until SIGTERM or SIGINT. SIGHUP reloads the configuration.
 
     Args:
         replaces: first terminate the daemon that is running with this configuration.
+        ha_socket_directory: where to share the HA socket with its keeper, if no supervisor passes it in.
 
     Raises:
         GracefulRestartError: the running daemon does not exit.
@@ -68,6 +73,11 @@ def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
     freeze_survivors()
     check_address(configuration.listen.address)
     keyring = configuration.keyring(unix_s=int(time.time()))
+    sockets = dict(inherited)
+    if ha_socket_directory and (charon := configuration.charon) and HA_SOCKET_NAME not in sockets:
+        sockets[HA_SOCKET_NAME] = share_ha_socket(
+            ha_socket_directory, DAEMON, local=charon.ha_local, remote=charon.ha_remote
+        )
     counts = Counts()
     lines = LineWriter(counts=counts)
     log = EventLog(configuration.log, own=keyring.name, lines=lines, stream=sys.stderr)
@@ -82,7 +92,7 @@ def run_daemon(configuration: Configuration, *, replaces: bool = False) -> None:
             trio.run(_preload_kernel)
         if replaces:
             end_running(configuration.admin_socket)
-        trio.run(_run, configuration, keyring, inherited, log, counts)
+        trio.run(partial(_run, sockets=sockets), configuration, keyring, inherited, log, counts)
     finally:
         root.removeHandler(handler)
         lines.close()
@@ -95,6 +105,8 @@ async def _run(
     inherited: Mapping[str, socket.socket],
     log: EventLog,
     counts: Counts,
+    *,
+    sockets: Mapping[str, socket.socket],
 ) -> None:
     stop = trio.Event()
     successor = Successor(
@@ -102,7 +114,7 @@ async def _run(
     )
     async with AsyncExitStack() as stack:
         kernel = await stack.enter_async_context(open_kernel(configuration))
-        ike = open_ike_daemon(configuration, kernel, inherited)
+        ike = open_ike_daemon(configuration, kernel, sockets)
         service = await stack.enter_async_context(
             open_service(
                 configuration,
@@ -239,7 +251,7 @@ def open_ike_daemon(
     if ha_socket is None:
         logger.warning(
             "the HA socket %s was not passed in by systemd, so messages that charon sends while gossipsa "
-            "is down are lost. Enable gossipsa.socket (docs/installation.md)",
+            "is down are lost. Enable gossipsa.socket (docs/installation.md), or use --share-ha-socket",
             configuration.charon.ha_local,
         )
     for problem in inspect_protection(

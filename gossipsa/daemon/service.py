@@ -209,6 +209,7 @@ class Service:
             trust=self._take_trust,
             renew=self._renew,
             drain=self._drain,
+            drain_until_restart=lambda: self._loop.inputs.send(DrainRequested(draining=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
             address=self._addresses.ask,

@@ -278,6 +278,11 @@ async def test_drained_gateway_is_drained_after_a_restart_too(tmp_path: Path) ->
         await first.kill()
         await first.start()
         assert not await is_drained()
+        assert await first.ask({"op": "drain", "until_restart": True}) == {"ok": True}
+        await until(is_drained)
+        await first.kill()
+        await first.start()
+        assert not await is_drained()
 
 
 async def test_operator_can_have_a_gateway_leave(tmp_path: Path) -> None:
