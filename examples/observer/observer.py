@@ -348,7 +348,7 @@ class Observer:
         self._news[self.name] = self._passes()
 
     def _spread(self, name: str, now_s: float) -> None:
-        """Display a member's change, queue it for gossip, and probe the member if it is suspected."""
+        """Display a member's change, queue it for gossip, and probe the member if it is new or suspected."""
         self._news[name] = self._passes()
         member = self.members.get(name)
         if member is None:
@@ -359,7 +359,8 @@ class Observer:
             self.happenings.append((name, "restarted"))
         elif state != member.state:
             self.happenings.append((name, State.word(member.state)))
-        if member.state == State.SUSPECT and self.name not in member.witnesses:
+        is_untested = member.is_live and member.round_trip_s is None
+        if is_untested or (member.state == State.SUSPECT and self.name not in member.witnesses):
             self._prober.probe(name, now_s)
 
     def _passes(self) -> int:

@@ -48,8 +48,8 @@ async def test_clients_fail_over_to_the_observer_and_back(tmp_path: Path) -> Non
     # The second gateway answers claims at once, but starts its own takeovers late, so the observer is first.
     settings = second.configuration.read_text()
     second.configuration.write_text(settings.replace("[takeover]", "[takeover]\nike_probe_wait_ms = 2500"))
-    async with run_gateways([first, second]) as (owner, standby), trio.open_nursery() as nursery:
-        with ClientSockets() as sockets, foreign.log.open("wb") as log:
+    with ClientSockets() as sockets, foreign.log.open("wb") as log:
+        async with run_gateways([first, second]) as (owner, standby), trio.open_nursery() as nursery:
             observer = await trio.lowlevel.open_process(
                 observer_command(foreign, first), cwd=ROOT, stdout=log, stderr=subprocess.STDOUT
             )

@@ -103,3 +103,14 @@ def test_newer_trust_list_spreads_and_who_is_revoked_is_none_of_ours() -> None:
     assert all_see((a, b, d), dict.fromkeys("abd", "alive"))
     c.hear(b"\x01\x08" + encode(newer), next(iter(network.hosts)), network.now_s)
     assert "revoked" in c.end_reason
+
+
+def test_member_that_dies_just_after_the_join_is_declared_dead() -> None:
+    """A member testifies only against members that have answered it, so it must probe new ones at once."""
+    network = Network()
+    *others, victim = (network.start(name) for name in "abc")
+    network.run(0.3)
+    assert all_see([*others, victim], dict.fromkeys("abc", "alive"))
+    network.kill(victim)
+    network.run(10)
+    assert all_see(others, {"a": "alive", "b": "alive", "c": "failed"})
