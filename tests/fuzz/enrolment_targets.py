@@ -15,11 +15,12 @@ from gossipsa.config_table import read_toml
 from gossipsa.daemon.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.identifiers import Endpoint
-from gossipsa.key_files import identity_text, read_identities, read_text
+from gossipsa.key_files import identity_text, open_input, read_enrolment_key, read_identities, read_text
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import GatewayRequest, JoinToken, decode_gateway_request, decode_token
 from gossipsa.wire.enrolment_key import decode_enrolment_key, decode_grant
 from gossipsa.wire.identity import decode_identity, make_request
+from gossipsa.wire.text_form import TextKind, to_text
 from tests.authorities import TRUST, identity_of, keys_of
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of
@@ -77,6 +78,17 @@ def targets() -> Iterator[Target]:
             growth=400,
         )
     yield Target(
+        name="enrolment-key-file",
+        run=_enrolment_key_of_file,
+        refuses=(ConfigurationError,),
+        seeds=(to_text(TextKind.ENROLMENT_KEY, encode(KEY)).encode(),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(read_enrolment_key), name_of(open_input)),
+        syntax=Syntax.TEXT,
+        # A buffer for a key with the longest trust list.
+        fixed_bytes=2 << 20,
+    )
+    yield Target(
         name="strongswan-conf",
         run=_settings_of_file,
         refuses=(ConfigurationError,),
@@ -122,6 +134,12 @@ def targets() -> Iterator[Target]:
         # A buffer for as many identities as a mesh may have.
         fixed_bytes=32 << 20,
     )
+
+
+def _enrolment_key_of_file(data: bytes) -> object:
+    file = directory() / "enrolment.key"
+    file.write_bytes(data)
+    return read_enrolment_key(file)
 
 
 def _toml_of_file(data: bytes) -> object:

@@ -1,0 +1,48 @@
+---
+- name: Require the authority's passphrase
+  ansible.builtin.assert:
+    that: gossipsa_authority_passphrase | length > 0
+    fail_msg: >-
+      {{ inventory_hostname }} is not enrolled. Set gossipsa_enrolment_key, or the authority's passphrase in
+      gossipsa_authority_passphrase or the environment variable GOSSIPSA_PASSPHRASE.
+    quiet: true
+
+- name: Use the authority
+  delegate_to: localhost
+  become: false
+  throttle: 1
+  block:
+    - name: Create the mesh
+      ansible.builtin.command:
+        argv: >-
+          {{ [gossipsa_controller_program, 'authority', 'init', '--mesh', gossipsa_mesh, '--current-protocol-only']
+             + gossipsa_authority_options }}
+        stdin: "{{ gossipsa_authority_passphrase }}"
+        creates: "{{ gossipsa_authority_directory }}/trust"
+      register: gossipsa_created
+      failed_when: false
+      no_log: true
+
+    - name: Admit the gateway
+      ansible.builtin.command:
+        argv: >-
+          {{ [gossipsa_controller_program, 'authority', 'admit', gossipsa_init.stdout] + gossipsa_authority_options }}
+        stdin: "{{ gossipsa_authority_passphrase }}"
+      register: gossipsa_admitted
+      changed_when: true
+      failed_when: false
+      no_log: true
+
+# no_log has hidden the error messages, which never contain the passphrase.
+- name: Report a failed admission
+  ansible.builtin.fail:
+    msg: >-
+      {{ gossipsa_controller_program }} failed on the controller:
+      {{ (gossipsa_created if gossipsa_created.rc != 0 else gossipsa_admitted).stderr | default('not found', true) }}
+  when: gossipsa_admitted.rc != 0
+
+- name: Join the mesh
+  ansible.builtin.command:
+    argv: "{{ ['gossipsa', 'join', '-'] + gossipsa_join_options }}"
+    stdin: "{{ gossipsa_admitted.stdout }}"
+  changed_when: true

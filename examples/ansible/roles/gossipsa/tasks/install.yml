@@ -1,0 +1,18 @@
+---
+- name: Install strongSwan's ha plugin
+  ansible.builtin.apt:
+    name: "{{ gossipsa_dependencies }}"
+    install_recommends: false
+
+- name: Copy the package
+  ansible.builtin.copy:
+    src: "{{ gossipsa_package }}"
+    dest: "{{ gossipsa_package_copy }}"
+    mode: "0644"
+  register: gossipsa_copied
+
+# On an upgrade, the package replaces the running daemon without interrupting clients.
+- name: Install the package
+  ansible.builtin.apt:
+    deb: "{{ gossipsa_package_copy }}"
+  when: not (ansible_check_mode and gossipsa_copied is changed)

@@ -1,0 +1,30 @@
+---
+gossipsa_init_options: >-
+  {%- set options = [] -%}
+  {%- for option, values in {
+        'name': [gossipsa_name],
+        'site': [gossipsa_site],
+        'zone': [gossipsa_zone],
+        'listen': [gossipsa_listen],
+        'advertise': [gossipsa_advertise],
+        'pool': gossipsa_pools.items() | map('join', '='),
+        'service-address': gossipsa_service_addresses,
+        'standby-for': gossipsa_standby_for,
+        'linked-address': gossipsa_linked_addresses.items() | map('join', '='),
+        'address-method': [gossipsa_address_method],
+        'address-command': [gossipsa_address_command],
+      }.items() -%}
+  {%- for value in values if value != '' -%}
+  {%- set _ = options.append('--' ~ option ~ '=' ~ value) -%}
+  {%- endfor -%}
+  {%- endfor -%}
+  {%- for key, value in ({'mesh.seeds': gossipsa_seeds} | combine(gossipsa_settings)).items() -%}
+  {%- set _ = options.append('--set=' ~ key ~ '=' ~ (value | to_json)) -%}
+  {%- endfor -%}
+  {{ options }}
+gossipsa_join_options: "{{ ['--no-wait'] + (['--restart-charon'] if gossipsa_restart_charon | bool else []) }}"
+gossipsa_authority_options:
+  - --key={{ gossipsa_authority_directory }}/authority.key
+  - --trust={{ gossipsa_authority_directory }}/trust
+  - --passphrase-file=-
+gossipsa_package_copy: /var/cache/gossipsa.deb

@@ -1,0 +1,98 @@
+"""The Ansible role and the cloud-init example, from bare strongSwan hosts to a protected mesh."""
+
+import dataclasses
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from gossipsa import __version__
+from tests.lab import kernel, systems
+from tests.lab.acceptance.drill import FINDINGS_FILE
+from tests.lab.acceptance.images import CHARON_SYSTEMD, gateway_image
+from tests.lab.acceptance.job import build_package
+from tests.lab.conftest import LAB_ENVIRONMENT_NAME
+from tests.lab.debian_root import cache, locked
+from tests.lab.scenario_job import REPOSITORY, compile_sources
+
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.xdist_group("fleet")]
+
+GATEWAYS = ("alpha", "beta", "gamma")
+NEXT_VERSION = f"{__version__}.1"
+
+
+def with_next_version(package: Path) -> Path:
+    """Repack the package under a higher version number."""
+    tree, upgrade = package.with_name("next"), package.with_name("next.deb")
+    subprocess.run(["dpkg-deb", "--raw-extract", package, tree], check=True)
+    for file in (tree / "DEBIAN/control", *tree.glob("usr/lib/gossipsa/**/gossipsa/__init__.py")):
+        file.write_text(
+            re.sub(rf"(?i)(version.*){re.escape(__version__)}", rf"\g<1>{NEXT_VERSION}", file.read_text())
+        )
+    subprocess.run(["dpkg-deb", "-Zgzip", "-z1", "--build", tree, upgrade], check=True)
+    return upgrade
+
+
+@pytest.fixture(scope="module")
+def found(tmp_path_factory):
+    pytest.importorskip("ansible")
+    system = systems.own()
+    if (reason := kernel.why_unavailable(system)) and os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
+        pytest.skip(f"the lab cannot run on {system.name}: {reason}")
+    kept = os.environ.get("GOSSIPSA_LAB_RESULTS")
+    results = Path(kept).resolve() / "fleet" if kept else tmp_path_factory.mktemp("fleet")
+    for directory in (results, cache()):
+        directory.mkdir(parents=True, exist_ok=True)
+    with locked(cache() / "package.lock"):
+        package = build_package(system, tmp_path_factory.mktemp("package"))
+    bare = gateway_image(system, CHARON_SYSTEMD)
+    packages = (*bare.packages, "python3-apt", "cloud-init")
+    image = dataclasses.replace(bare, name=f"{system.name}-fleet", packages=packages)
+    image.make()
+    compile_sources(system)
+    paths = {
+        "image": image.path,
+        "package": package,
+        "upgrade": with_next_version(package),
+        "results": results,
+    }
+    done = kernel.run_job(
+        [
+            sys.executable,
+            "-m",
+            "tests.lab.fleet.rollout",
+            *(f"--{key}={path}" for key, path in paths.items()),
+        ],
+        results=results,
+        directory=REPOSITORY,
+        timeout_s=2400,
+        system=system,
+        shared=[image.path, package.parent],
+        needs_own_kernel=True,
+        show=lambda text: print(text, end="", flush=True),
+    )
+    assert done.exit_status == 0, f"logs are in {results}\n{done.console[-8000:]}"
+    return json.loads((results / FINDINGS_FILE).read_text())
+
+
+def test_one_command_builds_a_verified_mesh(found):
+    assert all(found["build"]["changed"][name] for name in GATEWAYS)
+
+
+def test_second_run_changes_nothing(found):
+    assert found["repeat"]["changed"] == dict.fromkeys(GATEWAYS, 0)
+
+
+def test_upgrade_reaches_every_gateway_and_loses_no_packet(found):
+    assert found["versions"] == [NEXT_VERSION] * 3
+    assert found["traffic"]["sent"] > 10
+    assert found["traffic"]["lost"] == 0
+
+
+def test_booted_image_joins_and_its_client_fails_over(found):
+    assert found["members"] == dict.fromkeys(GATEWAYS, "alive")
+    assert len(found["new_owners"]) == 1
