@@ -264,6 +264,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The service addresses that this gateway knows."""
     takeover: TakeoverProgress | None = None
     """The progress of a takeover on this gateway; None if none is running."""
+    kernel_only: int = 0
+    """Clients that have traffic after a takeover, but that charon has not imported yet."""
     findings: tuple[Finding, ...] = ()
     """The problems and warnings from the gateway's last periodic check of itself, as in `gossipsa doctor`."""
     address_clashes: tuple[str, ...] = ()

@@ -16,9 +16,10 @@ from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import traffic_pairs
+from gossipsa.backends.install.deferred_imports import ImportDeferred
 from gossipsa.backends.install.packet_limits import lane_limit
 from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
-from gossipsa.backends.kernel.backend import Answer, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId, SetNumbers, SetPacketLimit
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect, OutboundNumbers
 from gossipsa.core.model.inputs import Input
@@ -29,6 +30,7 @@ from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.trust import decode_trust_list
 from sim.host import Host
+from sim.install.data_paths import SimulatedDataPaths
 from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter
 from sim.install.runtime import Semaphore, VirtualRuntime
@@ -76,7 +78,10 @@ class Driver:
             announces_own=True,
             runtime=self._runtime,
         )
-        self._installer = self.installer_class(backends, report=self._report)
+        paths = SimulatedDataPaths(host, self._steps) if host.import_delay_max_ns else None
+        self._installer = self.installer_class(backends, report=self._report, data_paths=paths)
+        self._import_scheduled: set[ClientId] = set()
+        host.hear_ike = self._hear_ike
         self._keeper = self.keeper_class(backends, self._installer, report=self._report)
         self._checker = ClientChecker(backends)
         numbers = SequenceNumberFence(backends, report=self._report)
@@ -196,10 +201,34 @@ class Driver:
     async def _run_in_order(self, effect: ClientEffect, job: Job, queue: _ClientQueue) -> None:
         async with queue.lock:
             await job.wait_for_delay()
+            if job.state is None and effect.client in self._installer.kernel_only:
+                job.state = self._installer.kernel_only[effect.client].state
             for procedure in self._procedures[type(effect)]:
                 self._answer(await procedure([effect]))
             # An installation that failed early has not used its second delay.
             await job.wait_for_delay()
+        clients = self._installer.kernel_only
+        is_asking = clients.is_due(effect.client) and clients[effect.client].requests
+        if is_asking and isinstance(effect, effects.ActivateClient):
+            self._submit(ImportDeferred(client=effect.client))
+        self._schedule_imports()
+
+    def _hear_ike(self, datagram: IkeDatagram) -> None:
+        if (client := self._installer.kernel_only.hear(datagram)) is not None:
+            self._submit(ImportDeferred(client=client))
+
+    def _schedule_imports(self) -> None:
+        """Queue the import of each client that only the kernel carries, after a random time."""
+        clients = self._installer.kernel_only
+        for client in clients.first_due(len(clients)):
+            if client not in self._import_scheduled:
+                self._import_scheduled.add(client)
+                delay_ns = self._random.randrange(self.host.import_delay_max_ns)
+                self._runtime.call_at(self._clock.now_ns + delay_ns, partial(self._import, client))
+
+    def _import(self, client: ClientId) -> None:
+        self._import_scheduled.remove(client)
+        self._submit(ImportDeferred(client=client))
 
     def _start_chore(self, effect: Effect, chore: Callable[[], Awaitable[None]]) -> None:
         """Start work that is not ordered with the effects of any one client."""
@@ -214,6 +243,7 @@ class Driver:
     async def _adopt(self, effect: effects.AdoptClients) -> None:
         self._answer(await self._keeper.adopt(effect))
         self._ike.report_after_adoption()
+        self._schedule_imports()
 
     async def _check(self, effect: effects.CheckClients) -> None:
         self._answer([await self._checker.check(effect)])

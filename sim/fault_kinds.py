@@ -156,12 +156,16 @@ def _return(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((1_000, 2_500, 6_000))),)
 
 
+def _import_delay(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
+    return (str(random.choice((100, 1_000, 4_000))),)
+
+
 def _step_time(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((50, 500, 3_000))),)
 
 
 def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
-    procedure = random.choice(list(PROCEDURES))
+    procedure = random.choice([name for name in PROCEDURES if name != "import"])
     step = random.randint(1, PROCEDURES[procedure].steps)
     return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
 
@@ -267,7 +271,7 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
 
 
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
-    """Do nothing. The kinds `return`, `service` and `tickets` configure the cluster before it starts."""
+    """Do nothing. The kinds `return`, `defer`, `service` and `tickets` configure the cluster."""
 
 
 def returns_after_ns(schedule: Schedule) -> int:
@@ -283,6 +287,28 @@ def returns_after_ns(schedule: Schedule) -> int:
     if not text.isdecimal() or not _RETURN_MIN_MS <= int(text) <= _RETURN_MAX_MS:
         raise ScheduleError(f"return takes {_RETURN_MIN_MS} to {_RETURN_MAX_MS} ms, not {text!r}")
     return int(text) * MILLISECOND_NS
+
+
+def draw_deferral(random: Random, within_ms: int) -> list[Fault]:
+    """Draw a `defer` entry, and perhaps a fault that interrupts one of the deferred imports."""
+    faults = [draw_fault(random, "defer", 0, (), ())]
+    if random.random() < 0.5:
+        step = random.randint(1, PROCEDURES["import"].steps)
+        words = ("any", "import", str(step), random.choice(_INTERRUPTIONS))
+        faults.append(Fault(random.randrange(within_ms), "interrupt", words, random.randrange(100, 4_000)))
+    return faults
+
+
+def import_delay_max_ns(schedule: Schedule) -> int:
+    """Return the longest delay of an import that the first `defer` entry sets; 0 without such an entry.
+
+    Raises:
+        ScheduleError: the argument is not a positive number of milliseconds.
+    """
+    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "defer"), None)
+    if text is not None and not (text.isdecimal() and int(text)):
+        raise ScheduleError(f"defer takes a positive number of ms, not {text!r}")
+    return int(text or 0) * MILLISECOND_NS
 
 
 def has_service_addresses(schedule: Schedule) -> bool:
@@ -491,6 +517,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         # Drawn from a random stream of their own, by `draw_schedule`.
         "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
         "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
+        "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),
         "flap": FaultKind(weight=0, lasts_ms=(2_000, 9_000), draw=_flapping, inflict=_flap),

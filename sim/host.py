@@ -12,7 +12,7 @@ from random import Random
 from typing import Protocol
 
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
-from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
@@ -132,6 +132,10 @@ class Host:
         self.refusals: dict[Operation, deque[int]] = {}
         """By operation: the errors with which the kernel will fail gossipsa's next requests."""
         self.step_faults = StepFaults()
+        self.import_delay_max_ns = 0
+        """If set, takeovers bypass the IKE daemon, which imports each client within this time."""
+        self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
+        """Shows an IKE message to the driver of the current process."""
 
     def random_stream(self, *purpose: object) -> Random:
         """Return this host's random stream for a purpose."""
@@ -349,6 +353,7 @@ class Host:
         if datagram is not None:
             self._feed(HeardOfTicket(source=source, destination=destination, datagram=datagram))
             return
+        self.hear_ike(IkeDatagram(source, destination, data))
         self._feed(inputs.IkeReceived(source=source, destination=destination, data=data))
         if self.ike_daemon is not None:
             self.ike_daemon.receive(data, source, destination)

@@ -29,10 +29,21 @@ class SimulatedKernel(MemorySad):
         super().__init__(random_bytes=random_bytes)
         self._carries = carries
         self._blocks: dict[OutboundBlock, None] = {}
+        self.own_policies: dict[Network, Network] = {}
+        """The policies that gossipsa added and no IKE daemon has replaced: local by remote network."""
         self._policies_of_ike_daemons: dict[Network, None] = {}
         """Policies outlive SAs. A packet with a policy but no SA is dropped; one with neither leaves in the
         clear.
         """
+
+    def add_own_policies(self, policies: Sequence[tuple[Network, Network]]) -> bool:
+        """Add gossipsa's policies for these remote and local networks, unless a policy exists for one."""
+        new = dict(policies)
+        if len(new) < len(policies) or not self._policies_of_ike_daemons.keys().isdisjoint(new):
+            return False
+        self.change_policies(added=new)
+        self.own_policies.update(new)
+        return True
 
     def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         for sa in sas:
@@ -66,6 +77,9 @@ class SimulatedKernel(MemorySad):
 
     def change_policies(self, *, added: Iterable[Network] = (), deleted: Iterable[Network] = ()) -> None:
         """Add and delete an IKE daemon's outbound policies."""
+        added, deleted = tuple(added), tuple(deleted)
+        for network in (*added, *deleted):
+            self.own_policies.pop(network, None)
         for network in deleted:
             self._policies_of_ike_daemons.pop(network, None)
         self._policies_of_ike_daemons.update(dict.fromkeys(added))

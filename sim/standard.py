@@ -18,9 +18,11 @@ from sim.fault_kinds import (
     KINDS,
     Scene,
     copies_beside_tickets,
+    draw_deferral,
     draw_fault,
     has_service_addresses,
     has_tracking,
+    import_delay_max_ns,
     inflict,
     returns_after_ns,
 )
@@ -53,6 +55,10 @@ _SITES_WITH_SEVERAL = 0.15
 _WITH_STEP_FAULTS = 0.5
 """The share of seeds in which procedures take time for each step and may be interrupted."""
 _INTERRUPTIONS_MAX = 4
+_PACED_RETURN_NS = 200 * MILLISECOND_NS
+"""Schedules without `defer` slow failback down, so that both paces are simulated."""
+_WITH_DEFERRAL = 0.6
+"""The share of seeds in which takeovers bypass the IKE daemon, as they do for all but the first clients."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
 _WORST = (
     "rekey",
@@ -86,6 +92,9 @@ def draw_schedule(seed: int) -> Schedule:
             faults.append(_at_the_worst_moment(random, fault, names, peers))
         at_ms += random.expovariate(1 / _BETWEEN_MS)
     faults += _draw_step_faults(seed, names, peers)
+    deferral = RandomStreams(seed).stream("deferral")
+    if deferral.random() < _WITH_DEFERRAL:
+        faults += draw_deferral(deferral, FAULTS_MS // 2)
     return Schedule(gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 
 
@@ -97,7 +106,11 @@ def run_schedule(
     Args:
         planted: as for `sim.scenarios.scenario.run`.
     """
-    takeover = msgspec.structs.replace(_CLUSTER.takeover, return_after_ns=returns_after_ns(schedule))
+    takeover = msgspec.structs.replace(
+        _CLUSTER.takeover,
+        return_after_ns=returns_after_ns(schedule),
+        return_interval_ns=0 if import_delay_max_ns(schedule) else _PACED_RETURN_NS,
+    )
     has_sites = RandomStreams(seed).stream("peers").random() < _SITES_WITH_SEVERAL
     cluster = replace(
         _CLUSTER,
@@ -147,6 +160,8 @@ def _at_the_worst_moment(random: Random, death: Fault, gateways: list[str], clie
 def _script(schedule: Schedule) -> Callable[[Stage], None]:
     def arrange(stage: Stage) -> None:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
+        for host in stage.cluster.hosts.values():
+            host.import_delay_max_ns = import_delay_max_ns(schedule)
         if has_tracking(schedule):
             for host in stage.cluster.hosts.values():
                 host.track()

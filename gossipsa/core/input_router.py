@@ -73,6 +73,14 @@ class InputRouter:
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
                 parts.reclaim.activated(client, now_ns=now_ns)
                 self._imported_from_record(client, now_ns)
+            case inputs.ClientImported(client=client):
+                parts.outbox.report("client-imported", client=client)
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.rekeys.replace_keys(ours, now_ns=now_ns)
+            case inputs.ClientNotImported(client=client, reason=reason):
+                parts.outbox.report("client-not-imported", client=client, detail=reason)
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.adoption.lost(client, ours.record.epoch, is_here=True)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)

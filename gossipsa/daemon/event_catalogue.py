@@ -520,8 +520,31 @@ _FAILOVER = (
         "client-activated",
         "info",
         "has traffic again after the move from {gateway}",
-        "The client's SAs are active in the kernel and in charon, and its traffic flows through this "
-        "gateway.",
+        "The client's SAs are active in the kernel, and its traffic flows through this gateway. In a large "
+        "takeover charon gets the client later, and `client-imported` follows.",
+    ),
+    EventKind(
+        "client-imported",
+        "info",
+        "was imported into charon",
+        "charon now has a client that only the kernel had carried since its takeover.",
+    ),
+    EventKind(
+        "import-failed",
+        "warning",
+        "could not be imported into charon yet",
+        "charon did not import a client that only the kernel had carried since its takeover. The client has "
+        "no traffic until a later attempt succeeds.",
+        action="Check that charon is running and responsive, and read its log.",
+    ),
+    EventKind(
+        "client-not-imported",
+        "warning",
+        "cannot be imported into charon",
+        "A client that only the kernel had carried since its takeover cannot be imported into charon, and "
+        "is released so that a standby takes it over.",
+        action="Nothing, if the client has reconnected or `gossipsa explain CLIENT` shows a new owner. "
+        "Otherwise fix the cause that the detail names.",
     ),
     EventKind(
         "activation-failed",

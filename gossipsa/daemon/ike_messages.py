@@ -49,6 +49,7 @@ class IkeMessages:
     Args:
         report: writes an event to the log.
         tell: passes an input to the core; may block.
+        hear: is shown each IKE message that the core gets.
     """
 
     def __init__(
@@ -59,7 +60,9 @@ class IkeMessages:
         clock: Callable[[], int] = monotonic_ns,
         report: Callable[[Report], None] = lambda _: None,
         tell: Callable[[Input], Awaitable[None]] | None = None,
+        hear: Callable[[IkeDatagram], None] = lambda _: None,
     ) -> None:
+        self._hear = hear
         self._report = report
         self._tell = tell
         self._redirects: dict[ClientId, _Redirect] = {}
@@ -141,6 +144,7 @@ class IkeMessages:
                 if datagram.is_from_client and self._admit_keepalive():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)
             elif is_of_interest(each):
+                self._hear(each)
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)
 
     def _admit_keepalive(self) -> bool:

@@ -6,6 +6,7 @@ owns never waits for an import.
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
@@ -16,7 +17,9 @@ from trio.lowlevel import ParkingLot
 from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_installer import ClientInstaller, RouteAnew
 from gossipsa.backends.install.client_keeper import ClientKeeper
+from gossipsa.backends.install.deferred_imports import ImportDeferred
 from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
+from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model.effects import (
     ActivateClient,
     AdoptClients,
@@ -54,6 +57,7 @@ ClientEffect = (
     | CloseWindow
     | RouteClient
     | RouteAnew
+    | ImportDeferred
     | RekeyChild
     | RekeyIkeSa
     | RekeyUnknownChildren
@@ -93,6 +97,7 @@ BATCH_MAX: Mapping[type[Effect], int] = {
     CloseWindow: 256,
     RouteClient: 256,
     RouteAnew: 256,
+    ImportDeferred: 32,
     RekeyChild: 64,
     RekeyIkeSa: 8,
     RekeyUnknownChildren: 8,
@@ -114,6 +119,12 @@ clients never answer.
 """
 _SETTLE_PAUSE_S = 0.25
 """The pause between attempts to remove the blocks of abandoned imports."""
+_QUIET_S = 0.25
+"""Background imports wait until no client has been installed or activated for this long."""
+_IMPORTS_WAIT_S = 30.0
+"""They wait no longer than this, because nothing follows a client's NAT mapping before its import."""
+_IMPORT_RETRY_S = 0.25
+_IMPORTS_STALLED_S = 3.0
 _ACTIVATION: Part = (ActivateClient, 1)
 
 Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
@@ -123,20 +134,22 @@ def procedures_by_effect(
     clients: ClientInstaller, keeper: ClientKeeper, numbers: SequenceNumberFence
 ) -> Mapping[type[Effect], tuple[Procedure, ...]]:
     """Return the procedures that carry out each kind of effect, in order. The simulator runs them too."""
+    imports = keeper.deferred.import_clients
     return {
+        ImportDeferred: (imports,),
         InstallClient: (clients.install,),
         ActivateClient: (clients.let_through, clients.activate),
         UnblockClient: (clients.unblock,),
         RemoveClient: (clients.cut_off, clients.remove),
         RestoreClient: (keeper.restore,),
-        ExpectRequest: (keeper.expect_requests,),
+        ExpectRequest: (imports, keeper.expect_requests),
         RouteClient: (clients.route,),
         RouteAnew: (clients.route_anew,),
         MoveNumbers: (numbers.move,),
         CloseWindow: (numbers.close_windows,),
-        RekeyChild: (numbers.rekey,),
-        RekeyIkeSa: (numbers.ask_for_rekeys,),
-        RekeyUnknownChildren: (numbers.ask_for_rekeys,),
+        RekeyChild: (imports, numbers.rekey),
+        RekeyIkeSa: (imports, numbers.ask_for_rekeys),
+        RekeyUnknownChildren: (imports, numbers.ask_for_rekeys),
     }
 
 
@@ -151,6 +164,10 @@ class ClientOrder:
     def __len__(self) -> int:
         """The number of unfinished effects."""
         return self._count
+
+    def __contains__(self, client: object) -> bool:
+        """Tell whether a client has an unfinished effect."""
+        return client in self._of_client
 
     def add(self, effect: ClientEffect) -> None:
         waiting = self._of_client.setdefault(effect.client, deque())
@@ -226,6 +243,8 @@ class Installer:
         self._resting: dict[Part, ParkingLot] = defaultdict(ParkingLot)
         """Idle workers by stage. Waking all of them for each effect would cost more than the effect."""
         self._chores = ParkingLot()
+        self._moved_s = -math.inf
+        """When a batch of clients was last installed or activated."""
         self._to_adopt: dict[ClientId, ClientState] | None = None
         self._has_unused_routes = False
         self._to_keep: KeepAddresses | None = None
@@ -277,6 +296,16 @@ class Installer:
         if self._clients.is_outdated(client, state) and len(self._order) < WAITING_MAX:
             self._add(RouteAnew(client=client, state=state))
 
+    def kernel_only(self) -> int:
+        """The number of served clients that the IKE daemon does not have yet."""
+        return len(self._clients.kernel_only)
+
+    def hear(self, datagram: IkeDatagram) -> None:
+        """Import a client at once if it sends an IKE request that the IKE daemon cannot answer yet."""
+        client = self._clients.kernel_only.hear(datagram)
+        if client is not None and len(self._order) < WAITING_MAX:
+            self._add(ImportDeferred(client=client))
+
     async def run(self) -> None:
         """Run the workers until cancelled."""
         try:
@@ -291,6 +320,7 @@ class Installer:
             # A second worker: the IKE daemon imports one batch while the kernel gets the previous batch's
             # sequence numbers.
             nursery.start_soon(self._work, InstallClient, 0)
+            nursery.start_soon(self._import_in_background)
             nursery.start_soon(self._adopt)
             nursery.start_soon(self._delete_unused_routes)
             nursery.start_soon(self._keep_addresses)
@@ -300,6 +330,34 @@ class Installer:
         """Wait until no client effect is queued or in progress."""
         while len(self._order):
             await self._changed.park()
+
+    async def finish_imports(self) -> None:
+        """Wait until the IKE daemon has all served clients, or has imported none for some seconds."""
+        while left := self.kernel_only():
+            with trio.move_on_after(_IMPORTS_STALLED_S):
+                while self.kernel_only() >= left:
+                    await self._changed.park()
+                continue
+            return
+
+    async def _import_in_background(self) -> None:
+        """Queue the clients that only the kernel carries, one batch at a time, while no takeover needs us."""
+        clients = self._clients.kernel_only
+        while True:
+            while not clients:
+                await self._changed.park()
+            latest_s = trio.current_time() + _IMPORTS_WAIT_S
+            while due := clients.first_due(BATCH_MAX[ImportDeferred]):
+                quiet_s = min(self._moved_s + _QUIET_S, latest_s)
+                if trio.current_time() < quiet_s:
+                    await trio.sleep_until(quiet_s)
+                    continue
+                for client in due:
+                    self._add(ImportDeferred(client=client))
+                while any(client in self._order for client in due):
+                    await self._changed.park()
+                if any(map(clients.is_due, due)):
+                    await trio.sleep(_IMPORT_RETRY_S)
 
     async def _work(self, kind: type[Effect], index: int) -> None:
         procedures = self._parts[kind]
@@ -324,6 +382,10 @@ class Installer:
             self._installing -= is_install
             if not self._installing and not self._order.has_ready((InstallClient, 0)):
                 self._install_size.begin_anew()
+            if is_install or (kind, index) == (ActivateClient, 0):
+                self._moved_s = trio.current_time()
+            if (kind, index + 1) == _ACTIVATION:
+                batch = self._finish_kernel_only(batch)
             if index + 1 < len(procedures):
                 self._order.go_on(batch, (kind, index + 1))
                 if (kind, index + 1) == _ACTIVATION:
@@ -333,6 +395,16 @@ class Installer:
             self._notify()
             for answer in gather(answers):
                 await self._answer(answer)
+
+    def _finish_kernel_only(self, batch: Sequence[ClientEffect]) -> tuple[ClientEffect, ...]:
+        """Finish the activations that have no part in the IKE daemon, and return the others."""
+        clients = self._clients.kernel_only
+        finished = [effect for effect in batch if effect.client in clients]
+        self._order.finish(finished)
+        for effect in finished:
+            if clients[effect.client].requests:
+                self._add(ImportDeferred(client=effect.client))
+        return tuple(effect for effect in batch if effect.client not in clients)
 
     async def _delay_activation(self) -> None:
         """Delay activation until installations are done and most redirected clients have answered."""
@@ -353,6 +425,7 @@ class Installer:
             clients, self._to_adopt = tuple(self._to_adopt.items()), None
             for answer in await self._keeper.adopt(AdoptClients(clients=clients)):
                 await self._answer(answer)
+            self._changed.unpark_all()
             self._clients.abandoned.note_adoption()
             await self._clients.abandoned.settle()
 

@@ -65,6 +65,7 @@ COUNTERS = {
 }
 """Exported with the suffix `_total`."""
 GAUGES = {
+    "clients_kernel_only": "Clients that have traffic after a takeover, but are not in charon yet",
     "effects_waiting": "Changes to SAs, policies and routes that are queued",
     "frames_waiting": "TCP messages to other gateways that are queued",
     "inputs_waiting": "Received messages and other inputs that the daemon has not processed yet",

@@ -82,6 +82,8 @@ _FAREWELL_S = 0.5
 """How long to wait for other gateways to confirm that this one leaves. Some of them may be down."""
 _FINISH_S = 3.0
 """How long shutdown waits for installations and removals of clients that are in progress."""
+_IMPORTS_S = 60.0
+"""How long shutdown waits for the IKE daemon to import the clients that only the kernel carries."""
 _SEED_BYTES = 16
 
 
@@ -154,7 +156,6 @@ class Service:
         )
         resources.callback(self._prober.close)
         self._addresses = AddressWatch(configuration, ike, tell=self._tell, counts=counts)
-        self._ike_messages = IkeMessages(kernel, counts=counts, report=log.report, tell=self._tell)
         self._guards = NetworkGuards(
             keyring.name,
             kernel,
@@ -165,6 +166,13 @@ class Service:
             report=log.report,
         )
         self._build_installer(configuration)
+        self._ike_messages = IkeMessages(
+            kernel,
+            counts=counts,
+            report=log.report,
+            tell=self._tell,
+            hear=self._installer.hear,
+        )
         self._questions = MeshQuestions(
             self.gateway.inspection,
             status=self._status,
@@ -222,7 +230,9 @@ class Service:
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
         backends = Backends(self._kernel, self._ike, announces_own=announces_own)
-        clients = ClientInstaller(backends, report=self._log.report, guards=self._guards)
+        # Only the Linux kernel backend has `data_paths`. Without an IKE daemon there is nothing to defer.
+        paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "data_paths", None)
+        clients = ClientInstaller(backends, data_paths=paths, report=self._log.report, guards=self._guards)
         numbers = SequenceNumberFence(backends, report=self._log.report)
         self._ike_daemon_seen = trio.Event()
         self._installer = Installer(
@@ -300,6 +310,8 @@ class Service:
                 await inputs.send(LeaveRequested())
                 with trio.move_on_after(_FAREWELL_S):
                     await self._goodbye_heard.wait()
+            with trio.move_on_after(_IMPORTS_S):
+                await self._installer.finish_imports()
             with trio.move_on_after(_FINISH_S):
                 await self._installer.idle()
             nursery.cancel_scope.cancel()
@@ -413,7 +425,10 @@ class Service:
         """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
         return msgspec.structs.replace(
-            status, findings=self._examiner.findings, takeover=self._progress.latest
+            status,
+            findings=self._examiner.findings,
+            takeover=self._progress.latest,
+            kernel_only=self._installer.kernel_only(),
         )
 
     async def _serve_metrics(self) -> None:
@@ -440,6 +455,7 @@ class Service:
             driver=[*self._counts.items(), *self._more_counts().items()],
             gauges={
                 "inputs_waiting": self._loop.waiting(),
+                "clients_kernel_only": self._installer.kernel_only(),
                 "effects_waiting": self._installer.waiting(),
                 "frames_waiting": self._streams.waiting_frames(),
                 "streams_outgoing": self._streams.connected(),

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import NamedTuple
 
+from gossipsa.backends.install.deferred_imports import ImportDeferred
 from gossipsa.core.model import effects
 from gossipsa.ipsec.security_association import ClientState
 
@@ -25,6 +26,7 @@ PROCEDURES: Mapping[str, Procedure] = MappingProxyType(
         "activate": Procedure(effects.ActivateClient, 4),
         "remove": Procedure(effects.RemoveClient, 6),
         "restore": Procedure(effects.RestoreClient, 10),
+        "import": Procedure(ImportDeferred, 9),
         "renumber": Procedure(effects.MoveNumbers, 5),
     }
 )

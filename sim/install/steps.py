@@ -5,6 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from gossipsa.core.model.effects import Effect
+from gossipsa.ipsec.security_association import ClientState
 from sim.host import Host
 from sim.install.runtime import Semaphore, VirtualRuntime
 
@@ -19,6 +20,8 @@ class Job:
 
     def __init__(self, effect: Effect, *, delays: int = 0, elapsed_delays: Semaphore | None = None) -> None:
         self.effect = effect
+        self.state: ClientState | None = getattr(effect, "state", None)
+        """The client whose traffic is sent between the steps."""
         self.steps = 0
         self._delays = delays
         self._elapsed_delays = elapsed_delays
@@ -49,8 +52,8 @@ class Steps:
         job.steps += 1
         if faults.step_max_ns:
             await self._runtime.sleep_ns(self._random.randrange(faults.step_max_ns))
-        if faults.send_traffic is not None and (state := getattr(job.effect, "state", None)) is not None:
-            faults.send_traffic(state)
+        if faults.send_traffic is not None and job.state is not None:
+            faults.send_traffic(job.state)
         for fault in faults.interruptions:
             if fault.has_struck or fault.step != job.steps or not isinstance(job.effect, fault.procedure):
                 continue

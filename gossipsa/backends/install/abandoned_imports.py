@@ -40,6 +40,11 @@ class AbandonedImports:
         """True while `settle` has to be called again."""
         return bool(self._states) or self._backends.has_leftover_blocks
 
+    @property
+    def is_unconfirmed(self) -> bool:
+        """True while the IKE daemon has not confirmed the deletion of an import by this instance."""
+        return bool(self._states)
+
     async def inherit(self) -> None:
         """Pin the blocks that an earlier instance left. Call before any procedure. Raises KernelError."""
         await self._backends.pin_inherited_blocks()

@@ -13,7 +13,7 @@ import trio
 
 from gossipsa.backends import ike_daemon
 from gossipsa.backends.ike_daemon import IkeDaemon, ImportClient
-from gossipsa.backends.install.client_parts import Pair, block_of, blocks_of, client_routes
+from gossipsa.backends.install.client_parts import Pair, block_of, blocks_of, client_routes, traffic_pairs
 from gossipsa.backends.install.client_runtime import Runtime, TrioRuntime
 from gossipsa.backends.install.served_clients import ServedClients
 from gossipsa.backends.install.shared_use import SharedUse
@@ -66,6 +66,8 @@ class Backends:
         self.ike = ike
         self._announces_own = announces_own
         self._served = ServedClients()
+        self._moved: set[ClientId] = set()
+        """The served clients that this instance took over."""
         self._unfenced: dict[ClientId, None] = {}
         self._blocks: SharedUse[Pair] = SharedUse()
         self._changing_blocks = self.runtime.new_lock()
@@ -125,7 +127,7 @@ class Backends:
         """Make one kernel call for several clients. Return the first failure of each."""
         flat = [(client, item) for client, of_client in items.items() for item in of_client]
         reasons: Reasons = {}
-        for (client, _), answer in zip(flat, await self._call(call, [item for _, item in flat]), strict=True):
+        for (client, _), answer in zip(flat, await self.call(call, [item for _, item in flat]), strict=True):
             if answer is not None:
                 reasons.setdefault(client, str(answer))
         return reasons
@@ -139,13 +141,13 @@ class Backends:
         """
 
         async def call_with_retries(items: Sequence[Item]) -> tuple[Answer, ...]:
-            answers = list(await self._call(call, items))
+            answers = list(await self.call(call, items))
             for delay_s in _RETRY_DELAYS_S:
                 failed = [at for at, each in enumerate(answers) if each and each.errno in _TRANSIENT_ERRORS]
                 if not failed:
                     break
                 await self.runtime.sleep(delay_s)
-                repeated = await self._call(call, [items[at] for at in failed])
+                repeated = await self.call(call, [items[at] for at in failed])
                 for at, answer in zip(failed, repeated, strict=True):
                     answers[at] = answer
             return tuple(answers)
@@ -218,6 +220,20 @@ class Backends:
     def leave(self, client: ClientId) -> None:
         """Mark a client as no longer served."""
         self._served.leave(client)
+        self._moved.discard(client)
+
+    def note_moved(self, clients: Iterable[ClientId]) -> None:
+        """Note that served clients came by a takeover, and so have not replaced another connection."""
+        self._moved.update(clients)
+
+    def is_displaced(self, client: ClientId, state: ClientState) -> bool:
+        """Tell whether a client that connected to this gateway uses another client's addresses."""
+        users = (self._served.user_of(pair, besides=client) for pair in traffic_pairs(state))
+        return any(user is not None and user not in self._moved for user in users)
+
+    def has_user(self, pair: Pair) -> bool:
+        """Tell whether this traffic belongs to a client that is served, or is being installed or removed."""
+        return pair in self._blocks or self._served.user_of(pair, besides=None) is not None
 
     def in_use(self, traffic: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
         """Return the clients that cannot be installed because a served client uses their addresses."""
@@ -234,11 +250,15 @@ class Backends:
     @contextmanager
     def unfenced(self, clients: Collection[ClientId]) -> Iterator[None]:
         """Keep these clients' blocks in place while their new SAs still count from zero."""
-        self._unfenced.update(dict.fromkeys(clients))
+        self.mark_unfenced(clients)
         try:
             yield
         finally:
             self.mark_fenced(clients)
+
+    def mark_unfenced(self, clients: Iterable[ClientId]) -> None:
+        """Like `unfenced`, until `mark_fenced`."""
+        self._unfenced.update(dict.fromkeys(clients))
 
     def mark_fenced(self, clients: Iterable[ClientId]) -> None:
         """End `unfenced` for clients whose numbers are set."""
@@ -336,7 +356,7 @@ class Backends:
             free = [pair for pair in self._leftover if not self._is_pinned(pair)]
             used = set(map(_as_listed, self._blocks)) if free else set()
             unused = [pair for pair in free if _as_listed(pair) not in used]
-            answers = await self._call(self.kernel.unblock_outbound, list(map(block_of, unused)))
+            answers = await self.call(self.kernel.unblock_outbound, list(map(block_of, unused)))
             refused = {pair for pair, answer in zip(unused, answers, strict=True) if answer is not None}
             for pair in free:
                 if pair not in refused:
@@ -446,7 +466,7 @@ class Backends:
     async def delete_unused_routes(self) -> tuple[Answer, ...]:
         """Delete the routes that no client needs. Raises KernelError if they cannot be listed."""
         unused = [each for each in await self.kernel.routes() if each not in self._destinations]
-        return await self._call(self.with_retries(self.kernel.delete_routes), unused)
+        return await self.call(self.with_retries(self.kernel.delete_routes), unused)
 
     async def delete_policies(self, states: Mapping[ClientId, ClientState]) -> Reasons:
         """Delete the policies and routes that a dead IKE daemon left, except those of other clients.
@@ -474,9 +494,10 @@ class Backends:
                 return {}
         return self._inherited
 
-    async def _call(
+    async def call(
         self, call: Callable[[Sequence[Item]], Awaitable[tuple[Answer, ...]]], items: Sequence[Item]
     ) -> tuple[Answer, ...]:
+        """Make one kernel call. If the whole call fails, that is the answer for every item."""
         if not items:
             return ()
         try:

@@ -2,7 +2,9 @@
 
 The order of the steps keeps sequence numbers unique. Outbound traffic is blocked before the IKE daemon
 installs SAs, whose numbers begin at zero. It stays blocked until limits and numbers are set and the client
-has answered. The simulator runs these procedures with faults between the steps: see `sim/install`.
+has answered. Where it can, an installation bypasses the IKE daemon: see `kernel_only`.
+
+The simulator runs these procedures with faults between the steps: see `sim/install`.
 """
 
 from __future__ import annotations
@@ -15,8 +17,10 @@ from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.abandoned_imports import AbandonedImports
 from gossipsa.backends.install.backends import Backends, Reasons, only, without
 from gossipsa.backends.install.client_parts import blocks_of, counters_in, sa_ids, sa_pairs
+from gossipsa.backends.install.kernel_only import KernelOnlyClients
 from gossipsa.backends.install.packet_limits import lane_limit
 from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.data_paths import DataPaths, NewDataPath
 from gossipsa.core.model.effects import (
     ActivateClient,
     Effect,
@@ -72,12 +76,18 @@ class ClientInstaller:
     """
 
     def __init__(
-        self, backends: Backends, *, report: Callable[[Report], None], guards: ClientGuards | None = None
+        self,
+        backends: Backends,
+        *,
+        report: Callable[[Report], None],
+        guards: ClientGuards | None = None,
+        data_paths: DataPaths | None = None,
     ) -> None:
         self._backends = backends
         self._guards = guards
         self._report = report
         self.abandoned = AbandonedImports(backends)
+        self.kernel_only = KernelOnlyClients(backends, data_paths)
         self._installed: dict[ClientId, None] = {}
         """Clients that are blocked until they have answered."""
         self._first_reasons: Reasons = {}
@@ -89,7 +99,7 @@ class ClientInstaller:
         return len(self._installed)
 
     async def install(self, batch: Sequence[InstallClient]) -> tuple[Input, ...]:
-        """Block traffic, import the clients, then set limits and numbers. Roll back clients that fail."""
+        """Block traffic, then install the SAs with their limits and numbers. Roll back clients that fail."""
         states = {effect.client: effect.state for effect in batch}
         reasons = await self.abandoned.in_the_way(states)
         limits: dict[ClientId, list[SetPacketLimit]] = {}
@@ -115,16 +125,18 @@ class ClientInstaller:
         reasons |= self._backends.in_use(without(blocks, reasons))
 
         tried = without(states, reasons)
-        imports = {client: ImportClient(client=client, state=state) for client, state in tried.items()}
-        ike, kernel = self._backends.ike, self._backends.kernel
+        paths = {
+            effect.client: NewDataPath(
+                state=effect.state, limits=limits[effect.client], numbers=numbers[effect.client]
+            )
+            for effect in batch
+            if effect.client in tried and _can_wait_for_import(effect)
+        }
         with self._backends.unfenced(tried):
-            reasons |= await self._backends.ask_ike(ike.import_clients, imports)
-            reasons |= await self.await_sas(without(tried, reasons))
-            # Routes can be checked only now, because the SAs determine the interface.
-            reasons |= await self._backends.check_routes(without(tried, reasons))
-            # Limits before numbers: a count beyond a limit of the IKE daemon's own would make the SA expire.
-            reasons |= await self._backends.for_clients(kernel.set_packet_limits, without(limits, reasons))
-            reasons |= await self._backends.for_clients(kernel.set_numbers, without(numbers, reasons))
+            reasons |= await self.kernel_only.delete_inherited(tried, numbers)
+            direct, refused = await self.kernel_only.install(without(paths, reasons))
+            reasons |= refused
+            reasons |= await self._import(without(tried, (*reasons, *direct)), limits, numbers)
             # The client may have reconnected to this gateway in the meantime.
             reasons |= self._backends.in_use(without(blocks, reasons))
             if failed := only(tried, reasons):
@@ -149,6 +161,27 @@ class ClientInstaller:
             else ClientInstalled(client=effect.client, epoch=effect.epoch)
             for effect in batch
         )
+
+    async def _import(
+        self,
+        states: States,
+        limits: Mapping[ClientId, list[SetPacketLimit]],
+        numbers: Mapping[ClientId, list[SetNumbers]],
+    ) -> Reasons:
+        """Let the IKE daemon install blocked clients, then set the limits and numbers of their SAs."""
+        backends, kernel = self._backends, self._backends.kernel
+        imports = {client: ImportClient(client=client, state=state) for client, state in states.items()}
+        reasons = await backends.ask_ike(backends.ike.import_clients, imports)
+        reasons |= await self.await_sas(without(states, reasons))
+        # Routes can be checked only now, because the SAs determine the interface.
+        reasons |= await backends.check_routes(without(states, reasons))
+        await self.kernel_only.learn(without(states, reasons))
+        # Limits before numbers: a count beyond a limit of the IKE daemon's own would make the SA expire.
+        reasons |= await backends.for_clients(
+            kernel.set_packet_limits, only(limits, without(states, reasons))
+        )
+        reasons |= await backends.for_clients(kernel.set_numbers, only(numbers, without(states, reasons)))
+        return reasons
 
     async def await_sas(self, states: States) -> Reasons:
         """Wait until the imported SAs are in the kernel. Return the clients whose SAs never appeared.
@@ -183,11 +216,14 @@ class ClientInstaller:
         which no SA matches them.
 
         For a client that is already active, an activation only changes message IDs: this part skips it.
+        For a client that only the kernel carries, this part is the whole activation.
         """
+        in_kernel = [effect for effect in batch if effect.client in self.kernel_only]
         batch = [effect for effect in batch if effect.client in self._installed]
         states = {effect.client: effect.state for effect in batch}
         for effect in batch:
             self._backends.raise_generation(effect.client, effect.epoch.counter + effect.route_offset)
+        self._backends.note_moved(states)
         refused = await self._backends.route(states, moved=True)
         self._report_routes(refused)
         astray = await self._backends.check_routes(only(states, refused))
@@ -196,10 +232,15 @@ class ClientInstaller:
         )
         for client in states:
             del self._installed[client]
-        return ()
+        for effect in in_kernel:
+            self.kernel_only.activate(effect.client, message_id_initiator=effect.message_id_initiator)
+        return _activated(
+            in_kernel, self._take_first_reasons(effect.client for effect in in_kernel), is_kernel_only=True
+        )
 
     async def activate(self, batch: Sequence[ActivateClient]) -> tuple[Input, ...]:
         """Second part of an activation: let the IKE daemon answer the client."""
+        batch = [effect for effect in batch if effect.client not in self.kernel_only]
         activations = {
             effect.client: IkeActivation(
                 client=effect.client, message_id_initiator=effect.message_id_initiator
@@ -208,12 +249,7 @@ class ClientInstaller:
         }
         reasons = self._take_first_reasons(activations)
         reasons |= await self._backends.ask_ike(self._backends.ike.activate_clients, activations)
-        return tuple(
-            ClientFailed(client=effect.client, epoch=effect.epoch, reason=reasons[effect.client])
-            if effect.client in reasons
-            else ClientActivated(client=effect.client, epoch=effect.epoch)
-            for effect in batch
-        )
+        return _activated(batch, reasons, is_kernel_only=False)
 
     async def unblock(self, batch: Sequence[UnblockClient]) -> tuple[Input, ...]:
         """Unblock the traffic of active clients. Failures are logged; the core gets no answer."""
@@ -230,6 +266,7 @@ class ClientInstaller:
         for client in states:
             self._backends.leave(client)
             self._installed.pop(client, None)
+        self.kernel_only.forget(states)
         # With its SAs gone and its policy still there, a packet would make the kernel ask the IKE daemon for
         # a new CHILD_SA, and leave a larval SA that fails the next import.
         blocks, _ = blocks_of(states)
@@ -265,6 +302,7 @@ class ClientInstaller:
         """
         if not states:
             return
+        self.kernel_only.forget(states)
         with self.abandoned.rolling_back(states):
             with self._backends.unfenced(states):
                 undeleted = await self._delete_sas(states)
@@ -321,7 +359,9 @@ class ClientInstaller:
     async def _delete_sas(self, states: States) -> Reasons:
         ids = {client: sa_ids(state) for client, state in states.items()}
         backends = self._backends
-        return await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
+        reasons = await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
+        self.kernel_only.note_deleted(sa_id for each in without(ids, reasons).values() for sa_id in each)
+        return reasons
 
     async def _clear_away(
         self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
@@ -374,3 +414,19 @@ class ClientInstaller:
                 )
             )
         return limits, numbers
+
+
+def _can_wait_for_import(effect: InstallClient) -> bool:
+    """False for a client that shares its policies with another, or has a key that must be replaced first."""
+    return not effect.is_beside and all(entry.sent < entry.packet_limit for entry in effect.numbers)
+
+
+def _activated(
+    batch: Sequence[ActivateClient], reasons: Reasons, *, is_kernel_only: bool
+) -> tuple[Input, ...]:
+    return tuple(
+        ClientFailed(client=effect.client, epoch=effect.epoch, reason=reasons[effect.client])
+        if effect.client in reasons
+        else ClientActivated(client=effect.client, epoch=effect.epoch, is_kernel_only=is_kernel_only)
+        for effect in batch
+    )

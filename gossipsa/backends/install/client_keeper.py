@@ -15,12 +15,12 @@ from gossipsa.backends.install.client_parts import (
     blocks_of,
     children_in,
     counters_in,
-    inbound_id,
     outbound_id,
     sa_ids,
     traffic_pairs,
 )
-from gossipsa.backends.install.packet_limits import is_fenced, last_number_of, limit_as_before
+from gossipsa.backends.install.deferred_imports import DeferredImports
+from gossipsa.backends.install.packet_limits import SENT_MARGIN, fences_as_before, is_fenced, usable_children
 from gossipsa.backends.kernel.backend import BlockedTraffic, SetNumbers, SetPacketLimit
 from gossipsa.core.model.effects import AdoptClients, ExpectRequest, KeepAddresses, Report, RestoreClient
 from gossipsa.core.model.inputs import ClientFailed, ClientLost, ClientRestored, ClientsAdopted, Input
@@ -28,10 +28,7 @@ from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
-SENT_MARGIN = 4096
-"""Sequence numbers skipped when an SA is reinstalled. Packets already past the block may be numbered after
-the counters are read, and a large packet uses one number per segment.
-"""
+__all__ = ["SENT_MARGIN", "ClientKeeper"]
 
 _ADOPTED_AT_ONCE = 256
 """About 10 ms of work."""
@@ -48,6 +45,7 @@ class ClientKeeper:
         self._backends = backends
         self._installer = installer
         self._report = report
+        self.deferred = DeferredImports(backends, installer, report=report)
 
     async def restore(self, batch: Sequence[RestoreClient]) -> tuple[Input, ...]:
         """Import clients into a restarted IKE daemon, continuing with the kernel's sequence numbers.
@@ -56,6 +54,8 @@ class ClientKeeper:
         before them, or a packet would create a larval SA that is in the way. The block precedes both, so that
         nothing leaves unencrypted. Traffic is interrupted from the block to the unblock.
         """
+        # A client that the old IKE daemon never had is imported by `deferred_imports`.
+        batch = [effect for effect in batch if effect.client not in self._installer.kernel_only]
         states = {effect.client: effect.state for effect in batch}
         # A restarted IKE daemon may still be loading its configuration. Traffic flows while we wait.
         unready = await self._backends.ask_ike(
@@ -100,9 +100,10 @@ class ClientKeeper:
         return ()
 
     async def delete_unused_routes(self) -> None:
-        """Delete the routes that an earlier instance added for clients that are no longer here."""
+        """Delete the routes, SAs and policies that an earlier instance added for clients that are gone."""
         try:
             answers = await self._backends.delete_unused_routes()
+            await self._installer.kernel_only.delete_unadopted()
         except KernelError as error:
             answers = (error,)
         deleted = answers.count(None)
@@ -148,7 +149,9 @@ class ClientKeeper:
                 )
             )
             return (ClientsAdopted(clients=(), absent=tuple(states), counters=()),)
-        clients, here = tuple(states), frozenset(held).difference(unfinished)
+        # A blocked client may never have answered, so only those with traffic are adopted from the kernel.
+        in_kernel = self._installer.kernel_only.adopt(without(states, (*held, *blocked)), sas)
+        clients, here = tuple(states), frozenset((*held, *in_kernel)).difference(unfinished)
         answers = []
         # An SA that could not be deleted must stay blocked, even if an adopted client shares the block.
         with self._backends.unfenced(unfinished):
@@ -216,7 +219,7 @@ class ClientKeeper:
         limits: dict[ClientId, list[SetPacketLimit]] = {}
         numbers: dict[ClientId, list[SetNumbers]] = {}
         for client, state in without(states, reasons).items():
-            limits[client], numbers[client] = _fences_as_before(state, sas)
+            limits[client], numbers[client] = fences_as_before(state, sas)
         reasons |= await backends.for_clients(kernel.set_packet_limits, limits)
         reasons |= await backends.for_clients(kernel.set_numbers, without(numbers, reasons))
         restored = without(states, reasons)
@@ -273,28 +276,9 @@ def _present(states: Mapping[ClientId, ClientState], sas: Sas) -> tuple[dict[Cli
     present: dict[ClientId, ClientState] = {}
     reasons: Reasons = {}
     for client, state in states.items():
-        children = tuple(
-            child
-            for child in children_in(sas, state)
-            if (outbound := sas[outbound_id(state, child)]).sent < last_number_of(outbound)
-        )
+        children = usable_children(state, sas)
         if state.children and not children:
             reasons[client] = "the kernel no longer has a usable SA for the client"
         else:
             present[client] = msgspec.structs.replace(state, children=children)
     return present, reasons
-
-
-def _fences_as_before(state: ClientState, sas: Sas) -> tuple[list[SetPacketLimit], list[SetNumbers]]:
-    limits: list[SetPacketLimit] = []
-    numbers: list[SetNumbers] = []
-    for child in state.children:
-        outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
-        # The margin must leave one number free, or the packet limit would expire the restored SA.
-        sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound) - 1))
-        limits.append(limit_as_before(outbound, sent=sent))
-        numbers.append(SetNumbers(id=outbound.id, sent=sent))
-        numbers.append(
-            SetNumbers(id=inbound.id, received=inbound.received, window_bitmap=inbound.window_bitmap)
-        )
-    return limits, numbers

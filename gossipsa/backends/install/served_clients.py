@@ -35,7 +35,7 @@ class ServedClients:
         for remote, _ in self._pairs.pop(client, ()):
             self._by_remote.remove(remote, client)
 
-    def user_of(self, pair: Pair, *, besides: ClientId) -> ClientId | None:
+    def user_of(self, pair: Pair, *, besides: ClientId | None) -> ClientId | None:
         """Return a served client other than `besides` whose traffic overlaps `pair`, if there is one."""
         remote, local = pair
         for client in self._by_remote.overlapping(remote):

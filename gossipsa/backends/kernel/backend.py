@@ -108,6 +108,7 @@ class NewSa(msgspec.Struct, frozen=True, kw_only=True):
     """An outbound SA's remote selectors. Only the in-memory kernel creates policies from them."""
     reverse: SaId | None = None
     """The opposite SA of the same CHILD_SA, through which the in-memory kernel echoes packets."""
+    reqid: int = 0
 
 
 class OutboundBlock(msgspec.Struct, frozen=True):

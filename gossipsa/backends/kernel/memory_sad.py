@@ -119,7 +119,7 @@ class _Sa(msgspec.Struct, kw_only=True, gc=False):
             source=self.new.source,
             mode=self.new.mode,
             esn=self.new.esn,
-            reqid=0,
+            reqid=self.new.reqid,
             sent=self.sent,
             received=self.window.top_sequence,
             window_bitmap=self.window.to_ring(),

@@ -19,6 +19,8 @@ from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 _MS = 1_000_000
 _DRAIN_INTERVAL_NS = 200 * _MS
+_REFILL_INTERVAL_NS = 20 * _MS
+"""The interval while clients wait for a slot, so that only `moves_at_once_max` limits the speed."""
 _SEARCH_INTERVAL_NS = 1_000 * _MS
 _SEARCH_STEP_NS = 100 * _MS
 _SEARCHED_AT_ONCE = 256
@@ -98,6 +100,11 @@ class PlannedMoves(FailoverComponent):
     def next_deadline_ns(self) -> int | None:
         return earliest(self._due_ns, self._requests_due_ns if self._requests else None)
 
+    @property
+    def _room(self) -> int:
+        """How many more switchovers may be queued."""
+        return 2 * self._moves_at_once - len(self._handovers)
+
     def _drain(self, now_ns: int) -> None:
         self._due_ns = now_ns + _DRAIN_INTERVAL_NS
         if not len(self._replicator) and not len(self._handovers):
@@ -107,13 +114,13 @@ class PlannedMoves(FailoverComponent):
             return
         # New clients can still connect, until the operator stops directing them here.
         self._is_empty = False
-        room = 2 * self._moves_at_once - len(self._handovers)
+        room = self._room
         first = self._drain_position if self._drain_position < len(self._replicator) else 0
         self._drain_position = first + LOOKED_AT_AT_ONCE
         for owned in islice(self._replicator.owned(), first, self._drain_position):
             if room <= 0:
                 # No slot is free: resume with this batch next time.
-                self._drain_position = first
+                self._drain_position, self._due_ns = first, now_ns + _REFILL_INTERVAL_NS
                 break
             client = owned.record.client
             if self._advertised_addresses.moves_with_address(owned.record):
@@ -148,14 +155,18 @@ class PlannedMoves(FailoverComponent):
         return peers.takes_clients(name) and peers.is_healthy_enough(name) and peers.holder(name) == holder
 
     def _return(self, now_ns: int) -> None:
-        """Fail back one client whose home gateway is healthy, if there is one."""
+        """Fail back clients whose home gateway is healthy: one for each interval, or as many as fit."""
         if not self._returning:
             self._search(now_ns)
         if not self._returning:
             self._due_ns = now_ns + (_SEARCH_STEP_NS if self._unsearched else _SEARCH_INTERVAL_NS)
             return
-        self._due_ns = now_ns + self._settings.return_interval_ns
-        client = self._returning.popleft()
+        interval_ns = self._settings.return_interval_ns
+        self._due_ns = now_ns + (interval_ns or _REFILL_INTERVAL_NS)
+        for _ in range(1 if interval_ns else min(self._room, len(self._returning))):
+            self._return_one(self._returning.popleft(), now_ns)
+
+    def _return_one(self, client: ClientId, now_ns: int) -> None:
         owned = self._replicator.get(client)
         home = self._home_of(owned.record, now_ns) if owned is not None else None
         if owned is None or home is None or not self._handovers.may_try(client, now_ns=now_ns):

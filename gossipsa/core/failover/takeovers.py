@@ -115,15 +115,23 @@ class Takeovers(FailoverComponent):
         The replicas may die before one of them has taken the client over, and the address may come back. The
         copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
         turn comes. The copy has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
+
+        A stranded client gets such a copy too, and is taken over at once.
         """
         is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
         address, told = record.state.ike_sa.local.address, self._advertised_addresses
         has_left = told.is_service_address(address) and not told.is_address_here(address)
-        if has_left and not self._peers.is_draining(self._me.gateway):
+        if (has_left or self.is_stranded(record)) and not self._peers.is_draining(self._me.gateway):
             self._store.put(RecordCopy(record=record))
             self.begin(record, now_ns=now_ns).attempt.owner_released()
+
+    def is_stranded(self, record: ClientRecord) -> bool:
+        """True if other clients keep a released client's service address here, so no replica can reach it."""
+        address = record.state.ike_sa.local.address
+        is_here = self._advertised_addresses.is_address_here(address)
+        return bool(is_here and self._replicator.index.at(address))
 
     # Slots and queues
 

@@ -105,6 +105,23 @@ class ClientActivated(Input, frozen=True):
 
     client: ClientId
     epoch: Epoch
+    is_kernel_only: bool = False
+    """True if the IKE daemon does not have the client yet. The driver imports it in the background, and at
+    once if the client or an effect needs the IKE daemon. `ClientImported` or `ClientNotImported` follows."""
+
+
+class ClientImported(Input, frozen=True):
+    """The IKE daemon now has a client that only the kernel carried."""
+
+    client: ClientId
+
+
+class ClientNotImported(Input, frozen=True):
+    """The driver has given up importing a client that only the kernel carried."""
+
+    client: ClientId
+    reason: str
+    """Safe to log: it contains no key material."""
 
 
 class ClientRemoved(Input, frozen=True):

@@ -105,9 +105,9 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     installs_at_once_max: int = 64
     """How many clients a standby installs or redirects at the same time; 1 to 4096. A client that stays
     silent while later ones answer is retried without counting towards this limit."""
-    moves_at_once_max: int = 16
-    """How many planned moves run at the same time during a drain or failback; 1 to 1024. A drain for a
-    failed check of `[track]` uses `installs_at_once_max` if that is higher."""
+    moves_at_once_max: int = 128
+    """How many planned moves run at the same time during a drain or failback; 1 to 1024. Lower it to slow
+    them down. A drain for a failed check of `[track]` uses `installs_at_once_max` if that is higher."""
     ike_daemon_absence_ns: int = 10_000 * _MS
     """If charon dies and is not back after this time, the gateway drains itself and takes over no clients
     until charon returns; 500 ms to 1 h, or 0 for never. Keep it well above the time that a restart of charon
@@ -117,8 +117,8 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Enables failback: once a gateway has been healthy for this long, the clients that had connected to it
     are moved back; 1 s to 7 days, or 0 for never. Failback is off by default, because it moves each client a
     second time, to a gateway that may fail again."""
-    return_interval_ns: int = 200 * _MS
-    """The time between two clients during failback; 10 ms to 60 s."""
+    return_interval_ns: int = 0
+    """The time between two clients during failback; 10 ms to 60 s, or 0 to move them as fast as a drain."""
     rekey_after_takeover: bool = True
     """Whether the new owner rekeys each CHILD_SA after a takeover. The rekey replaces the keys that the
     failed gateway knew, and ends the window in which old packets can be replayed."""
@@ -147,7 +147,7 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
         check_range(
             "return_after_ns", self.return_after_ns, 1_000 * _MS, 7 * 24 * 3_600_000 * _MS, or_zero=True
         )
-        check_range("return_interval_ns", self.return_interval_ns, 10 * _MS, 60_000 * _MS)
+        check_range("return_interval_ns", self.return_interval_ns, 10 * _MS, 60_000 * _MS, or_zero=True)
         check_range("rekey_delay_ns", self.rekey_delay_ns, 0, 3_600_000 * _MS)
         check_range("rekey_interval_ns", self.rekey_interval_ns, _MS, 60_000 * _MS)
         if self.ike_veto_ns <= 2 * self.ike_probe_interval_ns:

@@ -78,7 +78,7 @@ def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
     ):
         lab.start_gateways()
         lab.gateways["a"].kill()
-        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000, return_interval_ms=10)
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000)
         for name in "bc":
             lab.nodes[name].python = timed_gateway.PYTHON[2:]
             lab.nodes[name].replace()
@@ -108,6 +108,10 @@ def _await_copies(lab: Laboratory, name: str, count: int) -> None:
         what=f"copies of {count} clients",
         interval_s=_LOOK_S,
     )
+
+
+def _kernel_only(lab: Laboratory, name: str) -> int:
+    return int(ask_daemon(admin_socket_of(lab.nodes[name].configuration), {"op": "summary"})["kernel_only"])
 
 
 def _without_lanes(lab: Laboratory) -> int:
@@ -142,4 +146,11 @@ def _measure(lab: Laboratory, name: str, begin: Begin, event: str, count: int) -
         "held_up_ms": max(max(each, default=0) for each in steps_ms),
         **used_s,
     }
+    wait_until(
+        lambda: not any(_kernel_only(lab, each) for each in "bc"),
+        timeout_s=_TIMEOUT_S,
+        what="charon to have all clients",
+        interval_s=_LOOK_S,
+    )
+    found["in_charon_s"] = (time.monotonic_ns() - began_ns) / 1e9
     return {"clients": count, **{figure: round(value, 2) for figure, value in found.items()}}

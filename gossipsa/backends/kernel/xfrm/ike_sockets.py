@@ -50,6 +50,8 @@ _SO_RCVBUFFORCE = 33
 _SO_ATTACH_FILTER = 26
 _IP_PKTINFO = 8
 _IP_XFRM_POLICY = 17
+_IP_TRANSPARENT = 19
+_IPV6_TRANSPARENT = 75
 _IPV6_RECVPKTINFO = 49
 _IPV6_PKTINFO = 50
 _IPV6_XFRM_POLICY = 35
@@ -159,12 +161,7 @@ class IkeSockets:
             datagram = build_datagram(source, destination, payload)
         except ValueError as error:
             raise KernelError(f"cannot send IKE to {destination}: {error}", errno=errno.EMSGSIZE) from error
-        if family == socket.AF_INET:
-            packet_info = struct.pack("=i4s4s", 0, source.address.packed, bytes(4))
-            ancillary = [(socket.IPPROTO_IP, _IP_PKTINFO, packet_info)]
-        else:
-            packet_info = struct.pack("=16si", source.address.packed, 0)
-            ancillary = [(socket.IPPROTO_IPV6, _IPV6_PKTINFO, packet_info)]
+        ancillary = _from_address(source)
         try:
             while True:
                 try:
@@ -175,6 +172,37 @@ class IkeSockets:
         except OSError as error:
             raise KernelError(
                 f"cannot send IKE from {source} to {destination}: {error.strerror}",
+                errno=error.errno or errno.EIO,
+            ) from error
+
+    def redeliver(self, message: IkeDatagram) -> None:
+        """Send a captured message to this host's IKE port again, with its original source.
+
+        Raises:
+            KernelError: the host refuses, for example because it no longer has the destination address.
+        """
+        source, destination = message.source, message.destination
+        family = socket.AF_INET if destination.address.version == 4 else socket.AF_INET6
+        level, option = (
+            (socket.IPPROTO_IP, _IP_TRANSPARENT)
+            if family == socket.AF_INET
+            else (socket.IPPROTO_IPV6, _IPV6_TRANSPARENT)
+        )
+        payload = NON_ESP_MARKER + message.data if destination.port == self._nat_port else message.data
+        to = (str(destination.address), 0)
+        try:
+            # Binding succeeds only for a local address, so the message cannot leave the host.
+            with socket.socket(family, socket.SOCK_DGRAM) as local:
+                local.bind(to)
+            raw = self._sockets[family]
+            raw.setsockopt(level, option, 1)
+            try:
+                raw.sendmsg([build_datagram(source, destination, payload)], _from_address(source), 0, to)
+            finally:
+                raw.setsockopt(level, option, 0)
+        except OSError as error:
+            raise KernelError(
+                f"cannot deliver IKE from {source} to {destination} again: {error.strerror}",
                 errno=error.errno or errno.EIO,
             ) from error
 
@@ -208,6 +236,13 @@ class IkeSockets:
             self._received.send_nowait(message)
         except trio.WouldBlock:
             self._counters.dropped_ike_messages += 1
+
+
+def _from_address(source: Endpoint) -> list[tuple[int, int, bytes]]:
+    """Return the ancillary data that sets a datagram's source address."""
+    if source.address.version == 4:
+        return [(socket.IPPROTO_IP, _IP_PKTINFO, struct.pack("=i4s4s", 0, source.address.packed, bytes(4)))]
+    return [(socket.IPPROTO_IPV6, _IPV6_PKTINFO, struct.pack("=16si", source.address.packed, 0))]
 
 
 def decode_ipv4(packet: bytes, *, nat_port: int) -> IkeDatagram:

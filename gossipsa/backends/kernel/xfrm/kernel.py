@@ -25,6 +25,7 @@ from gossipsa.backends.kernel.backend import (
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
+from gossipsa.backends.kernel.xfrm.data_paths import XfrmDataPaths
 from gossipsa.backends.kernel.xfrm.departure_routes import DepartureRoutes
 from gossipsa.backends.kernel.xfrm.departures import Departures
 from gossipsa.backends.kernel.xfrm.expiry import ExpiryMonitor
@@ -131,6 +132,7 @@ class XfrmKernel:
     Attributes:
         counters: lost events and other failures, for metrics.
         departure_routes: the guards of clients that have moved away.
+        data_paths: installs clients ahead of the IKE daemon.
     """
 
     def __init__(
@@ -170,6 +172,7 @@ class XfrmKernel:
             associations=associations, route=route, routes=routes, guards=Guards(xfrm, left=left)
         )
         self._ike = ike
+        self.data_paths = XfrmDataPaths(xfrm, associations, ike)
         self._limits = limits
         self._ike_messages = ike_messages
 

@@ -200,6 +200,7 @@ def encode_new_sa(sa: NewSa, *, window_packets: int, now_s: int) -> bytearray:
         spi=sa.id.spi.to_bytes(4, "big"),
         source=pack_address(sa.source),
         hard_packets=sa.packet_limit,
+        reqid=sa.reqid,
         family=family_of(sa.id.destination),
         mode=_MODES[sa.mode],
         flags=flags,

@@ -1,0 +1,63 @@
+"""The interface for installing a client's data path, its SAs and policies, without the IKE daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Protocol
+
+import msgspec
+
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram, KernelSa, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.prefix import Prefix
+from gossipsa.errors import KernelError
+from gossipsa.ipsec.security_association import ClientState
+
+_OWN_REQIDS = 0xE000_0000
+"""charon counts its reqids up from 1."""
+_SPI_MASK = 0x0FFF_FFFF
+
+
+class NotInstalledError(KernelError):
+    """Nothing was installed, so the IKE daemon may try. For example, a trap policy has the same selector."""
+
+
+class NewDataPath(msgspec.Struct, frozen=True, kw_only=True):
+    """A client to install, with the packet limits and sequence numbers that its SAs start with."""
+
+    state: ClientState
+    limits: Sequence[SetPacketLimit]
+    numbers: Sequence[SetNumbers]
+
+
+class DataPaths(Protocol):
+    """Installs the same SAs and policies that the IKE daemon would install, apart from the reqid."""
+
+    async def learn(self, states: Sequence[ClientState]) -> None:
+        """Examine what the IKE daemon has just installed for these clients. Raises KernelError."""
+
+    def covers(self, state: ClientState) -> bool:
+        """Tell whether it is known what the IKE daemon would install for this client."""
+
+    async def add(self, paths: Sequence[NewDataPath]) -> tuple[Answer, ...]:
+        """Install covered clients: policies first, then SAs. Their outbound traffic must be blocked.
+
+        After any failure other than NotInstalledError, the caller must delete the client's SAs and policies.
+        """
+
+    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
+        """Return the remote and local network of each policy that gossipsa added. Raises KernelError."""
+
+    async def redeliver(self, datagram: IkeDatagram) -> None:
+        """Deliver a received IKE message to the local IKE port again. Raises KernelError."""
+
+
+def own_reqid(inbound_spi: int) -> int:
+    """Return the reqid of a CHILD_SA that gossipsa installs. A later instance recognises its SAs by it."""
+    return _OWN_REQIDS | inbound_spi & _SPI_MASK
+
+
+def own_sas(sas: Iterable[KernelSa]) -> list[KernelSa]:
+    """Return the SAs that gossipsa installed, and not the IKE daemon."""
+    candidates = [sa for sa in sas if sa.reqid >= _OWN_REQIDS]
+    reqids = {sa.reqid for sa in candidates if sa.reqid == own_reqid(sa.id.spi)}
+    return [sa for sa in candidates if sa.reqid in reqids]

@@ -1,0 +1,69 @@
+"""The daemon's `DataPaths` interface on a simulated host."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, own_reqid
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.prefix import Prefix, prefix_of
+from gossipsa.errors import KernelError
+from gossipsa.ipsec.security_association import ClientState
+from sim.host import Host
+from sim.install.kernel_adapter import ask_kernel
+from sim.install.steps import Steps
+
+
+class SimulatedDataPaths:
+    """Implements `gossipsa.backends.kernel.data_paths.DataPaths`. It covers every client."""
+
+    def __init__(self, host: Host, steps: Steps) -> None:
+        self._host = host
+        self._steps = steps
+
+    async def learn(self, states: Sequence[ClientState]) -> None:
+        """Simulated IKE daemons have no configuration to learn."""
+
+    def covers(self, state: ClientState) -> bool:
+        return bool(state.children)
+
+    async def add(self, paths: Sequence[NewDataPath]) -> tuple[Answer, ...]:
+        return tuple([await self._add(path) for path in paths])
+
+    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
+        own = self._host.kernel.own_policies
+        return tuple((prefix_of(remote), prefix_of(local)) for remote, local in own.items())
+
+    async def redeliver(self, datagram: IkeDatagram) -> None:
+        self._host.clock.after(
+            0, lambda: self._host.receive_ike(datagram.data, datagram.source, datagram.destination)
+        )
+
+    async def _add(self, path: NewDataPath) -> Answer:
+        kernel, children = self._host.kernel, path.state.children
+        if not await self._steps.begin("add policies"):
+            return KernelError("add policies: injected failure", errno=errno.ENOBUFS)
+        policies = [
+            (covering_network(remote), covering_network(child.local_selectors[0]))
+            for child in children
+            for remote in child.remote_selectors
+        ]
+        if not kernel.add_own_policies(policies):
+            return NotInstalledError("a policy exists", errno=errno.EEXIST)
+        if not await self._steps.begin("add SAs"):
+            return KernelError("add SAs: injected failure", errno=errno.ENOBUFS)
+        sas = [
+            replace(sa, reqid=own_reqid(children[index // 2].inbound_spi))
+            for index, sa in enumerate(client_sas(path.state))
+        ]
+        answers = ask_kernel(self._host, Operation.ADD_SAS, kernel.add_sas, sas)
+        if not any(answers):
+            # Linux takes these in the message that adds the SA.
+            answers = (*kernel.set_packet_limits(path.limits), *kernel.set_numbers(path.numbers))
+        return next(filter(None, answers), None)

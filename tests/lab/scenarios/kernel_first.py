@@ -1,0 +1,99 @@
+"""Takeovers in which the kernel carries most clients before charon has them."""
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from tests.lab.client_kind import PLAIN, ClientKind
+from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
+from tests.lab.watched_clients import WatchedClients
+
+_CLIENTS = 80
+_ASKING = 8
+_TIMEOUT_S = 60.0
+_NEVER_MS = 3_600_000
+_BEHIND_NAT = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
+
+
+def kernel_first(results: Path) -> dict[str, Any]:
+    """Cut the power of a gateway with 80 clients. Some rekey before charon has them, and one uses TCP."""
+    return _take_over(results, PLAIN, _rekey_early)
+
+
+def kernel_first_gossipsa_killed(results: Path) -> dict[str, Any]:
+    """The same by service address. The new owner's gossipsa is killed while charon imports the clients."""
+    return _take_over(results, _BEHIND_NAT, _restart_gossipsa)
+
+
+def kernel_first_charon_killed(results: Path) -> dict[str, Any]:
+    """The same by service address. The new owner's charon is killed while it imports the clients."""
+    return _take_over(results, _BEHIND_NAT, _restart_charon)
+
+
+def _take_over(
+    results: Path, kind: ClientKind, disturb: Callable[[Laboratory], dict[str, Any]]
+) -> dict[str, Any]:
+    with Laboratory(results, clients=_CLIENTS, kind=kind) as lab:
+        lab.start_gateways()
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
+        watched = WatchedClients(lab)
+        stream = lab.stream(watched.before[watched.names[-1]].virtual_address, interval_ms=10)
+        fault_ns = lab.power_cut("a")
+        found = disturb(lab)
+        wait_until(lambda: _in_charon(lab, watched) >= _CLIENTS, timeout_s=_TIMEOUT_S, what="all imports")
+        silent = lab.wait_until_receiving(watched.names, timeout_s=_TIMEOUT_S)
+        rekeyed = lab.rekey_children(watched.names, timeout_s=_TIMEOUT_S)
+        end_ns = time.time_ns()
+        watched.stop()
+        return {
+            **found,
+            "waited_for_traffic": silent,
+            "rekeyed": len(rekeyed),
+            "tcp_error": stream.stop().error,
+            "silences_s": watched.silences(fault_ns, end_ns),
+            **watched.findings(fault_ns, end_ns),
+        }
+
+
+def _in_charon(lab: Laboratory, watched: WatchedClients) -> int:
+    return sum(len(watched.held_by(name)["ike_sas"]) for name in "bc")
+
+
+def _first_with(lab: Laboratory, event: str, count: int) -> str:
+    def having() -> list[str]:
+        return [name for name in "bc" if lab.nodes[name].count_logged(event) >= count]
+
+    wait_until(lambda: bool(having()), timeout_s=_TIMEOUT_S, what=event, interval_s=0.01)
+    return having()[0]
+
+
+def _rekey_early(lab: Laboratory) -> dict[str, Any]:
+    _first_with(lab, "client-activated", _CLIENTS // 2)
+    wait_until(
+        lambda: sum(lab.nodes[name].count_logged("client-activated") for name in "bc") >= _CLIENTS,
+        timeout_s=_TIMEOUT_S,
+        what="traffic for all clients",
+        interval_s=0.01,
+    )
+    began_s = time.monotonic()
+    rekeyed = lab.rekey_children(list(lab.clients)[:: _CLIENTS // _ASKING])
+    return {"rekeyed_early": len(rekeyed), "early_rekeys_s": round(time.monotonic() - began_s, 2)}
+
+
+def _restart_gossipsa(lab: Laboratory) -> dict[str, Any]:
+    node = lab.nodes[_first_with(lab, "client-imported", 1)]
+    node.kill()
+    imported = node.count_logged("client-imported")
+    node.start()
+    return {"imported_before": imported}
+
+
+def _restart_charon(lab: Laboratory) -> dict[str, Any]:
+    name = _first_with(lab, "client-imported", 1)
+    lab.gateways[name].kill()
+    imported = lab.nodes[name].count_logged("client-imported")
+    lab.gateways[name].start()
+    lab.gateways[name].wait_ready()
+    return {"imported_before": imported}

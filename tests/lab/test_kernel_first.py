@@ -1,0 +1,29 @@
+"""The kernel carries clients before charon has them, and a failure in between loses none."""
+
+import pytest
+
+from tests.lab.conftest import Findings, RunScenario
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+
+@pytest.fixture(scope="module", params=["", "_gossipsa_killed", "_charon_killed"])
+def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
+    return run_scenario(f"kernel_first{request.param}", timeout_s=300)
+
+
+def test_most_clients_have_traffic_before_their_import(findings: Findings) -> None:
+    imported = sum(findings["reported"][name].get("client-imported", 0) for name in "bc")
+    assert imported > len(findings["clients"]) // 2
+    assert findings.get("imported_before", 0) < imported
+
+
+def test_every_client_can_rekey_with_its_new_owner(findings: Findings) -> None:
+    assert findings["rekeyed"] == len(findings["clients"])
+    assert findings.get("rekeyed_early") != 0
+
+
+def test_connections_survive_and_no_number_is_repeated(findings: Findings) -> None:
+    assert not findings["tcp_error"]
+    assert findings["new_connections"] == 0
+    assert findings["repeated_sequence_numbers"] == []
