@@ -194,6 +194,27 @@ MUTATIONS = (
         plant=lambda: planted(make_driver=drivers.AdoptsUnfinishedImports),
     ),
     Mutation(
+        name="direct_install_from_zero",
+        summary="SAs that bypass the IKE daemon start with their sequence numbers at zero",
+        where="g2 c1; 0 defer 4000; 100 crash g1 +5000",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.FromZero),
+    ),
+    Mutation(
+        name="deferred_import_unblocked",
+        summary="traffic keeps flowing while the IKE daemon replaces a client's SAs",
+        where="g2 c1; 0 defer 1000; 0 steps 500 +8000; 100 crash g1 +5000",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.ImportsUnblocked),
+    ),
+    Mutation(
+        name="failed_import_unblocked",
+        summary="a client is unblocked after a deferred import that did not set its numbers",
+        where="g2 c1; 0 defer 1000; 0 interrupt any import 7 fail; 100 crash g1 +5000",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: planted(make_driver=drivers.ResumesAfterFailedImport),
+    ),
+    Mutation(
         name="answer_not_awaited",
         summary="a standby activates a client as soon as it has sent the redirect",
         where=_KILL_UNHEARD,

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 
 from gossipsa.backends.install.backends import Backends, Reasons
 from gossipsa.backends.install.client_installer import ClientInstaller, States
+from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import Pair, blocks_of
+from gossipsa.backends.install.deferred_imports import DeferredImports
 from gossipsa.backends.kernel.backend import UNLIMITED_PACKETS, BlockedTraffic, SetNumbers, SetPacketLimit
 from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model import effects
@@ -112,6 +114,31 @@ class AdoptsUnfinishedImports(Driver):
 
     backends_class = _Backends
     ike_adapter_class = _Adapter
+
+
+class ImportsUnblocked(Driver):
+    """Does not block a client that only the kernel carries while the IKE daemon imports it."""
+
+    class _Backends(Backends):
+        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
+            return await super().block({c: pairs for c, pairs in blocks.items() if c not in self._served})
+
+    backends_class = _Backends
+
+
+class ResumesAfterFailedImport(Driver):
+    """Unblocks a client whose deferred import has failed, and leaves the IKE daemon's SAs in place."""
+
+    class _Keeper(ClientKeeper):
+        class _Imports(DeferredImports):
+            async def _abandon(self, states: States) -> None:
+                await self._resume(list(states))
+
+        def __init__(self, backends: Backends, installer: ClientInstaller, **named: Any) -> None:
+            super().__init__(backends, installer, **named)
+            self.deferred = self._Imports(backends, installer, **named)
+
+    keeper_class = _Keeper
 
 
 class Careless(Driver):

@@ -12,6 +12,8 @@ from pathlib import Path
 from random import Random
 
 from gossipsa.backends.addresses.client_packets import decode_client_packet
+from gossipsa.backends.kernel.xfrm.data_path_shapes import split_sa
+from gossipsa.backends.kernel.xfrm.data_paths import decode_own_traffic
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
 from gossipsa.backends.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
@@ -211,6 +213,13 @@ def _kernel() -> Iterator[Target]:
             (name_of(decode_own_policy),),
         ),
         ("kernel-mark", lambda data: decode_mark(data, 0, len(data)), payloads, (name_of(decode_mark),)),
+        ("kernel-sa-attributes", lambda data: split_sa(data, 0, len(data)), payloads, (name_of(split_sa),)),
+        (
+            "kernel-own-traffic",
+            lambda data: decode_own_traffic(data, 0, len(data)),
+            payloads,
+            (name_of(decode_own_traffic),),
+        ),
         (
             "kernel-carrier",
             lambda data: decode_carrier(data, 0, len(data)),

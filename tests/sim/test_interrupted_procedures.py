@@ -13,10 +13,17 @@ _CAUSES = {
     "activate": "100 crash g1 +4000",
     "remove": "100 drain g1 +4000",
     "restore": "100 charon g1 +100; 100 drift g1 0 +4000",
+    "import": "0 defer 1000; 100 crash g1 +4000",
     "renumber": "0 oneway g2,g3 c1 ike +6000; 100 drain g1 +6000",
 }
 """Faults that make a procedure run."""
-_QUICK = {("restore", 7, "kill"), ("install", 4, "charon"), ("activate", 3, "fail"), ("remove", 3, "crash")}
+_QUICK = {
+    ("import", 6, "charon"),
+    ("restore", 7, "kill"),
+    ("install", 4, "charon"),
+    ("activate", 3, "fail"),
+    ("remove", 3, "crash"),
+}
 _CASES = [
     pytest.param(name, step, fault, marks=() if (name, step, fault) in _QUICK else pytest.mark.long)
     for name in _CAUSES

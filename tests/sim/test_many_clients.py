@@ -6,6 +6,7 @@ import pytest
 
 from gossipsa.core.failover.states import State
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.timers import BACKLOG_AT_ONCE
 from sim.addresses.service_cluster import ServiceCluster
@@ -17,16 +18,16 @@ CLIENTS = 300
 SLOTS = 16
 
 
-def settled(make_cluster, **parts):
-    """Two gateways with as many clients each."""
+def settled(make_cluster, *, gateways=2, takeover=None, **parts):
+    """Gateways with equally many clients."""
     settings = ClusterSettings(
-        gateways=2,
+        gateways=gateways,
         clients=2 * CLIENTS,
         packet_interval_ns=2 * SECOND_NS,
         peer_check_interval_ns=600 * SECOND_NS,
         connect_after_ns=2 * SECOND_NS,
         is_watched=False,
-        takeover=TakeoverSettings(installs_at_once_max=SLOTS),
+        takeover=takeover or TakeoverSettings(installs_at_once_max=SLOTS),
     )
     cluster = make_cluster(settings, seed=1, **parts)
     cluster.start()
@@ -64,3 +65,22 @@ def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_
     assert all(cluster.serves(cluster.hosts["g2"], cluster.clients[name]) for name in passed)
     assert 0 < most["released"] <= BACKLOG_AT_ONCE < CLIENTS
     assert 0 < most["claimed"] <= 2 * SLOTS
+
+
+def test_claims_and_announcements_cover_many_clients_in_each_message(monkeypatch):
+    sent = Counter()
+    send = Outbox.send
+
+    def counting(self, to, message):
+        sent[type(message).__name__] += 1
+        send(self, to, message)
+
+    cluster, orphans = settled(Cluster, gateways=3, takeover=TakeoverSettings())
+    monkeypatch.setattr(Outbox, "send", counting)
+    Faults(cluster).crash_host("g1")
+    cluster.run_for(4 * SECOND_NS)
+
+    assert {cluster.gateway_of(cluster.clients[name]).name for name in orphans} <= {"g2", "g3"}
+    print(len(orphans), sent)
+    assert 0 < sent["Claim"] == sent["AnswerClaims"] <= len(orphans) // 10
+    assert sent["AnnounceOwnership"] <= len(orphans) // 10

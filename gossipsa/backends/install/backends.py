@@ -66,6 +66,8 @@ class Backends:
         self.ike = ike
         self._announces_own = announces_own
         self._served = ServedClients()
+        self.awaiting_answer: dict[ClientId, None] = {}
+        """Clients that are installed, and blocked until they have answered."""
         self._moved: set[ClientId] = set()
         """The served clients that this instance took over."""
         self._unfenced: dict[ClientId, None] = {}
@@ -469,15 +471,23 @@ class Backends:
         return await self.call(self.with_retries(self.kernel.delete_routes), unused)
 
     async def delete_policies(self, states: Mapping[ClientId, ClientState]) -> Reasons:
-        """Delete the policies and routes that a dead IKE daemon left, except those of other clients.
+        """Delete the policies and routes that the IKE daemon does not know, except those of other clients.
 
         The kernel has the last word on which policies are in use. After a restart, this instance does not yet
         know all of the IKE daemon's clients.
         """
-        blocks, _ = blocks_of(states)
+        blocks = {
+            client: tuple([pair for pair in pairs if not self._has_arriving_user(pair, besides=client)])
+            for client, pairs in blocks_of(states)[0].items()
+        }
         own = {client: self._without_others(client, of_client) for client, of_client in blocks.items()}
         reasons = await self.for_traffic(self.with_retries(self.kernel.delete_unused_policies), own)
         return await self.for_traffic(self.kernel.delete_ike_routes, own) | reasons
+
+    def _has_arriving_user(self, pair: Pair, *, besides: ClientId) -> bool:
+        """Tell whether another client with this traffic is being installed, or awaits its activation."""
+        users = (user for user in self._blocks.users_of(pair) if user != besides)
+        return any(user in self._unfenced or user in self.awaiting_answer for user in users)
 
     def _without_others(self, client: ClientId, blocks: Iterable[Pair]) -> tuple[Pair, ...]:
         """Return the blocks that overlap no served client; all of them if this client is served."""

@@ -88,15 +88,13 @@ class ClientInstaller:
         self._report = report
         self.abandoned = AbandonedImports(backends)
         self.kernel_only = KernelOnlyClients(backends, data_paths)
-        self._installed: dict[ClientId, None] = {}
-        """Clients that are blocked until they have answered."""
         self._first_reasons: Reasons = {}
         self._last_counters: dict[ClientId, tuple[SaCounters, ...]] = {}
 
     @property
     def called(self) -> int:
         """The number of clients that are installed but not yet activated."""
-        return len(self._installed)
+        return len(self._backends.awaiting_answer)
 
     async def install(self, batch: Sequence[InstallClient]) -> tuple[Input, ...]:
         """Block traffic, then install the SAs with their limits and numbers. Roll back clients that fail."""
@@ -143,10 +141,10 @@ class ClientInstaller:
                 # A client of a service address has kept sending, so its SAs have received packets.
                 await self._note_last_counters(failed)
 
+        self._backends.awaiting_answer.update(dict.fromkeys(without(states, reasons)))
         await self.undo(failed)
         # Clients that were blocked, perhaps partly, but never imported.
         await self._backends.unblock([client for client in blocks if client not in tried])
-        self._installed.update(dict.fromkeys(without(states, reasons)))
         for effect in batch:
             if effect.is_beside and effect.client in reasons:
                 self._backends.leave(effect.client)
@@ -219,7 +217,7 @@ class ClientInstaller:
         For a client that only the kernel carries, this part is the whole activation.
         """
         in_kernel = [effect for effect in batch if effect.client in self.kernel_only]
-        batch = [effect for effect in batch if effect.client in self._installed]
+        batch = [effect for effect in batch if effect.client in self._backends.awaiting_answer]
         states = {effect.client: effect.state for effect in batch}
         for effect in batch:
             self._backends.raise_generation(effect.client, effect.epoch.counter + effect.route_offset)
@@ -231,7 +229,7 @@ class ClientInstaller:
             [effect.client for effect in batch if not effect.stays_blocked and effect.client not in astray]
         )
         for client in states:
-            del self._installed[client]
+            del self._backends.awaiting_answer[client]
         for effect in in_kernel:
             self.kernel_only.activate(effect.client, message_id_initiator=effect.message_id_initiator)
         return _activated(
@@ -265,7 +263,7 @@ class ClientInstaller:
         states = {effect.client: effect.state for effect in batch}
         for client in states:
             self._backends.leave(client)
-            self._installed.pop(client, None)
+            self._backends.awaiting_answer.pop(client, None)
         self.kernel_only.forget(states)
         # With its SAs gone and its policy still there, a packet would make the kernel ask the IKE daemon for
         # a new CHILD_SA, and leave a larval SA that fails the next import.

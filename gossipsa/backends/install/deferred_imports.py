@@ -15,16 +15,19 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
 from gossipsa.backends.install.backends import Backends, Reasons, only, without
 from gossipsa.backends.install.client_installer import ClientInstaller, States
-from gossipsa.backends.install.client_parts import blocks_of, sa_ids
-from gossipsa.backends.install.packet_limits import fences_as_before, usable_children
-from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
+from gossipsa.backends.install.client_parts import Sas, blocks_of, sa_ids, sa_pairs
+from gossipsa.backends.install.packet_limits import CREATOR_LAST, fences_as_before
+from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.core.model.effects import Effect, Report
 from gossipsa.core.model.inputs import ClientImported, ClientNotImported, Input
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState
 
 FAILURES_MAX = 3
 """After this many failed imports, a client is released to its replicas."""
@@ -107,10 +110,10 @@ class DeferredImports:
         numbers: dict[ClientId, list[SetNumbers]] = {}
         for client, state in states.items():
             saved = self._clients[client].saved or {}
-            if usable_children(state, saved) == state.children:
-                limits[client], numbers[client] = fences_as_before(state, saved)
+            if all(inbound in saved for _, inbound in sa_pairs(state)):
+                limits[client], numbers[client] = fences_as_before(state, _expired(state, saved) | saved)
             else:
-                lost[client] = "the kernel no longer has a usable SA for the client"
+                lost[client] = "the kernel no longer has the client's SAs"
         states = only(states, limits)
         reasons = await backends.for_clients(kernel.delete_sas, {c: sa_ids(s) for c, s in states.items()})
         reasons |= await backends.ask_ike(backends.ike.import_clients, _imports(without(states, reasons)))
@@ -186,3 +189,15 @@ class DeferredImports:
 
 def _imports(states: States) -> dict[ClientId, ImportClient]:
     return {client: ImportClient(client=client, state=state) for client, state in states.items()}
+
+
+def _expired(state: ClientState, sas: Sas) -> dict[SaId, KernelSa]:
+    """Describe the outbound SAs that their packet limit has deleted: as SAs that can send nothing.
+
+    The IKE daemon must have such a CHILD_SA in order to rekey it.
+    """
+    return {
+        outbound: replace(sas[inbound], id=outbound, sent=CREATOR_LAST, packet_limit=CREATOR_LAST)
+        for outbound, inbound in sa_pairs(state)
+        if outbound not in sas
+    }

@@ -202,7 +202,7 @@ class KernelOnlyClients:
         ids, self._inherited = tuple(self._inherited or ()), self._inherited and {}
         await backends.call(backends.with_retries(backends.kernel.delete_sas), ids)
         unused = [block_of(pair) for pair in traffic if not backends.has_user(pair)]
-        await backends.call(backends.with_retries(backends.kernel.delete_outbound_policies), unused)
+        await backends.call(backends.with_retries(backends.kernel.delete_unused_policies), unused)
 
     def _inherit(self, sas: Sas) -> dict[SaId, None]:
         """Return the inherited SAs. The first listing precedes all of this instance's installations."""

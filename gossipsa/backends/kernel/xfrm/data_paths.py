@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SetNumbers
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix, prefix_of
@@ -101,7 +101,7 @@ class XfrmDataPaths:
 
     async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
         request = encode(XfrmMessageType.GETPOLICY, UserPolicyId())
-        found = await self._requests.dump(request, _decode_own_traffic, what="cannot list policies")
+        found = await self._requests.dump(request, decode_own_traffic, what="cannot list policies")
         return tuple(dict.fromkeys(found))
 
     async def redeliver(self, datagram: IkeDatagram) -> None:
@@ -174,16 +174,15 @@ class XfrmDataPaths:
 def _encode_sas(path: NewDataPath, shapes: Shape) -> Iterator[bytearray]:
     """Encode a client's SAs. Raises CallerError or KernelError."""
     sas, now_s = client_sas(path.state), int(time.time())
-    limits = {limit.id.spi: limit for limit in path.limits}
+    limits = {limit.id: limit for limit in path.limits}
     numbers = {each.id: each for each in path.numbers}
     for child, shape, outbound, inbound in zip(path.state.children, shapes, sas[::2], sas[1::2], strict=True):
-        for sa, limit in ((inbound, None), (outbound, limits[outbound.id.spi])):
-            own: SetNumbers = numbers[sa.id]
+        for sa, limit in ((inbound, None), (outbound, limits[outbound.id])):
             yield encode_sa(
                 sa,
                 child,
                 shape,
-                numbers=own,
+                numbers=numbers[sa.id],
                 limit=limit,
                 is_encapsulated=is_encapsulated(path.state),
                 now_s=now_s,
@@ -196,7 +195,7 @@ def _encode_deletions(state: ClientState, shapes: Shape) -> Iterator[bytearray]:
             yield encode_policy_request(XfrmMessageType.DELPOLICY, policy, shape.outbound, shape.inbound)
 
 
-def _decode_own_traffic(buffer: memoryview, start: int, end: int) -> tuple[Prefix, Prefix] | None:
+def decode_own_traffic(buffer: bytes | memoryview, start: int, end: int) -> tuple[Prefix, Prefix] | None:
     """Return the networks of an inbound policy that gossipsa added. charon's have no SPI in the template."""
     encoded = split_policy(buffer, start, end).attributes.get(XfrmAttribute.TMPL, b"")
     if len(encoded) != UserTemplateField.layout.size:
