@@ -67,6 +67,7 @@ def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_
     assert 0 < most["claimed"] <= 2 * SLOTS
 
 
+@pytest.mark.long
 def test_claims_and_announcements_cover_many_clients_in_each_message(monkeypatch):
     sent = Counter()
     send = Outbox.send
@@ -81,6 +82,5 @@ def test_claims_and_announcements_cover_many_clients_in_each_message(monkeypatch
     cluster.run_for(4 * SECOND_NS)
 
     assert {cluster.gateway_of(cluster.clients[name]).name for name in orphans} <= {"g2", "g3"}
-    print(len(orphans), sent)
     assert 0 < sent["Claim"] == sent["AnswerClaims"] <= len(orphans) // 10
     assert sent["AnnounceOwnership"] <= len(orphans) // 10
