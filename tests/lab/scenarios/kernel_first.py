@@ -70,7 +70,7 @@ def _first_with(lab: Laboratory, event: str, count: int) -> str:
 
 
 def _rekey_early(lab: Laboratory) -> dict[str, Any]:
-    _first_with(lab, "client-activated", _CLIENTS // 2)
+    asking = list(lab.client_statuses())[:: _CLIENTS // _ASKING]
     wait_until(
         lambda: sum(lab.nodes[name].count_logged("client-activated") for name in "bc") >= _CLIENTS,
         timeout_s=_TIMEOUT_S,
@@ -78,7 +78,7 @@ def _rekey_early(lab: Laboratory) -> dict[str, Any]:
         interval_s=0.01,
     )
     began_s = time.monotonic()
-    rekeyed = lab.rekey_children(list(lab.clients)[:: _CLIENTS // _ASKING])
+    rekeyed = lab.rekey_children(asking)
     return {"rekeyed_early": len(rekeyed), "early_rekeys_s": round(time.monotonic() - began_s, 2)}
 
 
