@@ -1,12 +1,14 @@
 """Prints the benchmark tables: ratios of two things measured in one run, since machines differ.
 
     python -m tests.bench [TABLE ...] [--results DIRECTORY]
+    python -m tests.bench failover [--real 1,50,500] [--invented 1000,10000]
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
     python -m tests.bench sim simmesh [--full]
     python -m tests.bench compiled
 
+failover: gossipsa against the kernel's floor, a VRRP pair and reconnection. Needs Debian's `keepalived`.
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
@@ -17,7 +19,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first four need root. Raw results stay in the directory of results.
+The first five need root. Raw results stay in the directory of results.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ from sim.output_paths import output_directory
 from sim.speed import BENCH_SIZES as SPEED_SIZES
 from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
 from sim.speed import speed_table
-from tests.bench import beside_charon, move_or_connect
+from tests.bench import beside_charon, failover, move_or_connect
 from tests.bench.compiled import compiled_table
 from tests.bench.mesh import beside_serf
 from tests.bench.mesh.plan import QUICK, Plan
@@ -69,6 +71,9 @@ def _parser() -> argparse.ArgumentParser:
         "tables", nargs="*", metavar="TABLE", choices=[*_TABLES], help="all of them by default"
     )
     parser.add_argument("--results", type=output_directory, default="out/bench")
+    race = parser.add_argument_group("failover")
+    race.add_argument("--real", type=_counts, default=failover.REAL, metavar="N,N,...")
+    race.add_argument("--invented", type=_counts, default=failover.INVENTED, metavar="N,N,...")
     mesh = parser.add_argument_group("mesh")
     mesh.add_argument("--quick", action="store_true", help="some minutes, for the shape")
     mesh.add_argument("--sizes", type=_sizes, metavar="N,N,...", help="numbers of agents")
@@ -91,6 +96,10 @@ def _parser() -> argparse.ArgumentParser:
         "--full", action="store_true", help="up to 1,000 gateways, which takes an hour or more for each"
     )
     return parser
+
+
+def _failover(options: argparse.Namespace) -> Iterator[Table]:
+    yield failover.failover_table(options.results.resolve(), real=options.real, invented=options.invented)
 
 
 def _move(options: argparse.Namespace) -> Iterator[Table]:
@@ -137,6 +146,7 @@ def _simulated_mesh(options: argparse.Namespace) -> Iterator[Table]:
 
 
 _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
+    "failover": _failover,
     "move": _move,
     "upkeep": _upkeep,
     "charon": _charon,

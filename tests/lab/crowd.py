@@ -1,6 +1,6 @@
 """Very many clients, invented as in the demo: real ones would have the lab's one processor to themselves.
 
-Their gateway has its kernel in memory. They answer what they are asked, and send nothing else.
+Their gateway has no IKE daemon. They answer its requests, and send ESP only when a scenario asks for it.
 """
 
 import base64
@@ -8,6 +8,8 @@ import os
 import socket
 import threading
 from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from ipaddress import IPv4Address, ip_network
 from types import TracebackType
 
@@ -24,17 +26,18 @@ from gossipsa.ikev2.registry import EncryptionTransform
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.wire.codec import encode
 from tests.lab import strongswan, topology
+from tests.lab.crowd_pings import Pinger
 from tests.lab.gossipsa_node import GossipsaNode
 from tests.lab.namespaces import socket_in
 from tests.lab.waiting import wait_until
 
 _CLIENTS_AT = Endpoint(IPv4Address(topology.CLIENT.address), 14_500)
-_IN_MEMORY = """[ike]
+_WITHOUT_CHARON = """[ike]
 daemon = "none"
 addresses = ["{address}"]
 
 [kernel]
-backend = "memory"
+backend = "{kernel}"
 
 """
 _ID_FQDN = 2
@@ -46,8 +49,9 @@ _BUFFER_BYTES = 16 << 20
 class Crowd:
     """Clients of one gateway, behind one NAT. They answer until the block ends."""
 
-    def __init__(self, count: int, *, of: topology.Gateway) -> None:
-        self._states = [_invent(index, of) for index in range(count)]
+    def __init__(self, count: int, *, of: topology.Gateway, at: str | None = None) -> None:
+        self._states = [_invent(index, at or of.address) for index in range(count)]
+        self._pingers = {state.children[0].outbound_spi: Pinger(state) for _, state in self._states}
         self._clients = {
             state.ike_sa.spis.initiator: Client(client=client, state=state) for client, state in self._states
         }
@@ -63,13 +67,13 @@ class Crowd:
     ) -> None:
         self._udp.close()
 
-    def connect(self, node: GossipsaNode) -> None:
-        """Have their gateway's daemon begin anew, with its kernel in memory and with these clients."""
+    def connect(self, node: GossipsaNode, *, kernel: str = "memory") -> None:
+        """Restart their gateway's daemon without an IKE daemon, and give it these clients."""
         text = node.configuration.read_text()
         ike = text[text.index("[ike]") : text.index("[admin]")]
-        in_memory = _IN_MEMORY.format(address=node.gateway.address)
+        without_charon = _WITHOUT_CHARON.format(address=node.gateway.address, kernel=kernel)
         node.stop()
-        node.configuration.write_text(text.replace(ike, in_memory))
+        node.configuration.write_text(text.replace(ike, without_charon))
         node.start()
         wait_until(node.sees_all_members, timeout_s=30, what="the crowd's gateway to see the mesh")
         admin = admin_socket_of(node.configuration)
@@ -85,10 +89,46 @@ class Crowd:
         """How often one of them has moved."""
         return sum(len(each.moves) for each in self._clients.values())
 
+    def ping(self, indexes: Iterable[int]) -> None:
+        """Let each of these clients send an echo request to the gateway that it uses."""
+        for index in indexes:
+            gateway = self._clients[self._states[index][1].ike_sa.spis.initiator].gateway
+            self._udp.sendto(self._pinger(index).request(), (str(gateway.address), gateway.port))
+
+    @contextmanager
+    def pinging(self, indexes: Sequence[int], *, interval_s: float) -> Iterator[None]:
+        """Let these clients ping until the block ends."""
+        ended = threading.Event()
+
+        def repeat() -> None:
+            while not ended.wait(interval_s):
+                self.ping(indexes)
+
+        thread = threading.Thread(target=repeat, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+
+    def first_reply_ns(self, index: int, *, after_ns: int) -> int | None:
+        return next((each for each in self._pinger(index).replies_ns if each > after_ns), None)
+
+    def repeated_sequence_numbers(self) -> int:
+        numbers = (pinger.sequence_numbers for pinger in self._pingers.values())
+        return sum(len(each) - len(set(each)) for each in numbers)
+
+    def _pinger(self, index: int) -> Pinger:
+        return self._pingers[self._states[index][1].children[0].outbound_spi]
+
     def _answer(self) -> None:
         spi = slice(len(NON_ESP_MARKER), len(NON_ESP_MARKER) + IKE_SPI_BYTES)
         while True:
             data, (host, port) = self._udp.recvfrom(2_048)
+            if pinger := self._pingers.get(int.from_bytes(data[:4], "big")):
+                pinger.receive(data)
+                continue
             client = self._clients.get(data[spi])
             answer = client and client.receive(data, source=Endpoint(IPv4Address(host), port), now_ns=0)
             if answer:
@@ -102,9 +142,9 @@ def _open() -> socket.socket:
     return udp
 
 
-def _invent(index: int, gateway: topology.Gateway) -> tuple[ClientId, ClientState]:
+def _invent(index: int, gateway_address: str) -> tuple[ClientId, ClientState]:
     """One that the lab's charons could have negotiated."""
-    there = Endpoint(IPv4Address(gateway.address), 4500)
+    there = Endpoint(IPv4Address(gateway_address), 4500)
     client, state = invent_client(index=index, client=_CLIENTS_AT, gateway=there, draw=os.urandom)
     ike_sa = replace(
         state.ike_sa,

@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from tests.lab import kernel
@@ -23,6 +23,7 @@ def run_scenario(
     results: Path,
     timeout_s: float,
     show: Callable[[str], None] = lambda text: None,
+    environment: Mapping[str, str] | None = None,
 ) -> kernel.JobResult:
     """Run a scenario; its findings are in results, as NAME.json, with the daemons' logs and console.txt.
 
@@ -53,6 +54,7 @@ def run_scenario(
         environment={
             CACHE_ENVIRONMENT_NAME: str(cache()),
             **{name: os.environ[name] for name in (PROFILE_ENVIRONMENT_NAME,) if name in os.environ},
+            **(environment or {}),
         },
         system=system,
         shared=[root.path for root in roots],

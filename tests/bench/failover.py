@@ -1,0 +1,79 @@
+"""The `failover` table: gossipsa beside the kernel's floor, a VRRP pair and plain reconnection."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from rich.table import Table
+
+from tests.lab import systems
+from tests.lab.scenario_job import run_scenario
+from tests.lab.scenarios.race import CLIENTS_VARIABLE
+
+REAL = (1, 50, 500)
+INVENTED = (1_000, 10_000)
+_TIMEOUT_S = 1_800.0
+_RIVALS = {"race_ha_pair": "keepalived and ha", "race_reconnection": "keepalived, reconnecting"}
+_METHODS = {"race_crowd_at_address": "service address", "race_crowd_redirected": "redirect"}
+
+
+def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int]) -> Table:
+    """Run one lab scenario for each figure. Findings and logs stay in `results`.
+
+    Raises:
+        KernelUnavailableError: no lab on this machine.
+        RuntimeError: keepalived is missing, or gossipsa lost a client or repeated a sequence number.
+    """
+    if real and shutil.which("keepalived") is None:
+        raise RuntimeError("keepalived is missing: install Debian's package keepalived")
+    table = Table(
+        title="Failover on a real kernel; one emulated processor",
+        caption="Real clients: from the power cut until the last one has traffic. Invented clients: from the "
+        "declaration of death, including all round trips.",
+    )
+    for heading in ("clients", "method", "gossipsa, s", "compared with", "s", "ratio", "note"):
+        table.add_column(heading, justify="right")
+    for clients in real:
+        own_s = _own("race_gossipsa", clients, results)["outage_s"]
+        for scenario, rival in _RIVALS.items():
+            found = _run(scenario, clients, results)
+            note = f"repeats {found['repeated']} numbers" if found["repeated"] else ""
+            if found.get("unanswered"):
+                note += f"; {found['unanswered']} clients never came back"
+            row = _compared(own_s, rival, found["outage_s"])
+            table.add_row(f"{clients:,} real", "service address", *row, note)
+    for clients in invented:
+        for scenario, method in _METHODS.items():
+            found = _own(scenario, clients, results)
+            row = _compared(found["traffic_s"], "floor", found["floor_s"])
+            table.add_row(f"{clients:,} invented", method, *row, f"in charon: {found['in_charon_s']:.1f} s")
+    return table
+
+
+def _compared(own_s: float, other: str, other_s: float) -> tuple[str, ...]:
+    return f"{own_s:.2f}", other, f"{other_s:.2f}", f"{own_s / other_s:.2f}"
+
+
+def _own(scenario: str, clients: int, results: Path) -> dict[str, Any]:
+    found = _run(scenario, clients, results)
+    if found["unanswered"] or found["repeated"]:
+        raise RuntimeError(f"{scenario} with {clients} clients failed: {found}")
+    return found
+
+
+def _run(scenario: str, clients: int, results: Path) -> dict[str, Any]:
+    kept = results / f"{scenario}-{clients}"
+    done = run_scenario(
+        scenario,
+        system=systems.own(),
+        results=kept,
+        timeout_s=_TIMEOUT_S,
+        environment={CLIENTS_VARIABLE: str(clients)},
+    )
+    if done.exit_status != 0:
+        raise RuntimeError(f"{scenario} ended with status {done.exit_status}: see {kept}")
+    return json.loads((kept / f"{scenario}.json").read_text())
