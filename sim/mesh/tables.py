@@ -8,6 +8,7 @@ from rich.table import Table
 
 from gossipsa.core.swim.settings import SECOND_NS
 from sim.mesh import detection, healing, idle, starvation
+from sim.mesh.experiment import SIZES
 
 BENCH_SIZES = (8, 32, 64)
 
@@ -15,9 +16,14 @@ EXPERIMENTS: dict[str, Callable[[Sequence[int], Sequence[int]], Table]] = {
     "detection": lambda sizes, seeds: detection.table(sizes=sizes, seeds=seeds),
     "idle": lambda sizes, seeds: idle.table(sizes=sizes, seeds=seeds),
     "healing": lambda sizes, seeds: healing.table(sizes=sizes, seeds=seeds),
-    "starvation": lambda sizes, seeds: starvation.table(seeds=seeds),
+    "starvation": lambda sizes, seeds: starvation.table(seeds=seeds, members=_starved_mesh(sizes)),
 }
 """Each takes the sizes of the mesh and the seeds of its runs."""
+
+
+def _starved_mesh(sizes: Sequence[int]) -> int:
+    """The experiment has one size: that of the Lifeguard paper, or the largest that was asked for."""
+    return starvation.MEMBERS if sizes is SIZES else max(sizes)
 
 
 def tables(*, sizes: Sequence[int] = BENCH_SIZES, full: bool = False) -> Iterator[Table]:
