@@ -43,7 +43,7 @@ cp "$1" "{hosts}/${{host#*@}}/srv/${{2#*:}}"
 """
 _GOSSIPSA = """#!/bin/sh
 case "$1 $2 $*" in
-    "init "*) set -- "$@" --listen "$ADDRESS" ;;
+    "init "* | "enrol "*) set -- "$@" --listen "$ADDRESS" ;;
     "authority rotate "*--successor*)
         set -- "$@" --passphrase-file /srv/pass --successor-passphrase-file /srv/pass ;;
     "authority show "*) ;;

@@ -16,6 +16,7 @@ from tests.manual.hosts import Hosts
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = ("monitoring", "troubleshooting", "upgrade", "operations")
 """`operations` is last, because it removes gateways and replaces the authority."""
+FLEET_PAGE = "deployments/fleet"
 STARTING_POINT = """
 authority$ gossipsa authority init --mesh example
 amsterdam# gossipsa init --site ams1
@@ -30,7 +31,7 @@ NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl
 """These need a client, a charon or a browser, and have tests of their own."""
 
 _BLOCK = re.compile(r"^ *```console\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
-_COMMAND = re.compile(r"^ *([a-z]+)[$#] (.+)$", re.MULTILINE)
+_COMMAND = re.compile(r"^ *([a-z][a-z0-9-]*)[$#] (.+)$", re.MULTILINE)
 _PATIENCE_S = 20.0
 """How long a command is retried while an earlier change spreads through the mesh."""
 
@@ -64,6 +65,17 @@ def test_procedures_work_on_one_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert re.search(r"^amsterdam +alive", members, re.MULTILINE), members
     assert "frankfurt" not in members
     assert authority.returncode == 0, authority.stderr
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or shutil.which("nsenter") is None, reason="needs root, for namespaces")
+def test_enrolment_key_and_renewal_work(tmp_path: Path) -> None:
+    create, enrol, *renew = _BLOCK.findall((DOCS / f"{FLEET_PAGE}.md").read_text())
+    with Hosts(tmp_path) as hosts:
+        run_commands(hosts, f"authority$ gossipsa authority init --mesh example\nvpn-1# true\n{create}")
+        run_commands(hosts, f"authority$ scp enrolment.key vpn-1:\n{enrol}")
+        assert "vpn-1" in hosts.type("vpn-1", "gossipsa enrolled").stdout
+        run_commands(hosts, "".join(renew))
+        run_commands(hosts, "vpn-1# gossipsa enrolled 2>&1 | grep 'no gateway'")
 
 
 def test_every_reason_for_an_unprotected_client_has_a_remedy() -> None:

@@ -12,6 +12,7 @@ from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.cli.new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.manual.test_operator_pages import FLEET_PAGE
 from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -33,7 +34,7 @@ def blocks(page: str, language: str) -> list[str]:
 
 def test_every_page_with_commands_is_followed() -> None:
     with_commands = {page for page in PAGES if any(map(_COMMAND.search, blocks(page, "console")))}
-    assert with_commands - ILLUSTRATED == {*OPERATOR_PAGES, *DEPLOYED}
+    assert with_commands - ILLUSTRATED == {*OPERATOR_PAGES, FLEET_PAGE, *DEPLOYED}
 
 
 @pytest.mark.parametrize(
