@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import trio
 
@@ -15,7 +15,9 @@ _REASON_BYTES_MAX = 512
 _READ_BYTES = 4096
 
 
-async def run_program(command: Sequence[str], *, timeout_s: float) -> str | None:
+async def run_program(
+    command: Sequence[str], *, timeout_s: float, environment: Mapping[str, str] | None = None
+) -> str | None:
     """Run a program once. Returns the reason for a failure, or None on success."""
     try:
         process = await trio.lowlevel.open_process(
@@ -24,6 +26,7 @@ async def run_program(command: Sequence[str], *, timeout_s: float) -> str | None
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             start_new_session=True,
+            env=environment,
         )
     except OSError as error:
         return error.strerror or str(error)

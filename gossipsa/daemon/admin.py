@@ -22,6 +22,7 @@ import trio
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.admin_operations import OPERATIONS
+from gossipsa.daemon.applications import Applications
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.gateway_answers import EVENT_NUMBER_MAX
 from gossipsa.daemon.mesh_questions import MeshQuestions
@@ -81,6 +82,10 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The path of the gossipsa program to run, if it is not the one that is running."""
     until_restart: bool = False
     """If true, the drain is not saved, and so ends when the daemon restarts."""
+    name: str | None = None
+    """The name of an attachment."""
+    value: bytes | None = None
+    """The value of an attachment, as base64."""
 
 
 _QUESTIONS = frozenset(
@@ -113,6 +118,8 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """
     questions: MeshQuestions | None = None
     """Handles queries to the whole mesh; None if unsupported."""
+    applications: Applications | None = None
+    """Handles `watch` and attachments; None if unsupported."""
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
@@ -143,6 +150,23 @@ class AdminRequests:
                 reason = str(error)
         self._counts.add(Count.ADMIN_REQUESTS_BAD)
         return msgspec.json.encode({"error": boundary.failure or encodable(reason)})
+
+    async def stream(self, line: bytes, stream: trio.SocketStream) -> bool:
+        """Serve a `watch` request until its connection ends. Return False at once for any other line."""
+        applications = self._actions.applications
+        try:
+            if applications is None or _decode_request(line) != Request(op="watch"):
+                return False
+        except RequestError:
+            return False
+        self._counts.add(Count.ADMIN_REQUESTS)
+        try:
+            await applications.watch(stream)
+        except GossipsaError as error:
+            self._counts.add(Count.ADMIN_REQUESTS_BAD)
+            with trio.fail_after(_IDLE_S):
+                await stream.send_all(msgspec.json.encode({"error": str(error)}) + b"\n")
+        return True
 
     async def _carry_out(self, request: Request) -> Any:
         _check_arguments(request)
@@ -181,6 +205,8 @@ class AdminRequests:
                     )
                 client, state = _decode_offer(request)
                 await self._actions.offer(client, state)
+            case "attach" | "detach" | "attachments" if self._actions.applications is not None:
+                return await _handle_attachments(self._actions.applications, request)
             case op if op in _QUESTIONS and self._actions.questions is not None:
                 return await self._ask(self._actions.questions, request)
             case _:
@@ -286,6 +312,8 @@ class AdminServer:
             while (end := buffer.find(b"\n")) >= 0:
                 line = bytes(buffer[:end])
                 del buffer[: end + 1]
+                if await self._requests.stream(line, stream):
+                    return
                 answer = await self._requests.answer(line)
                 with trio.fail_after(_IDLE_S):
                     await stream.send_all(answer + b"\n")
@@ -296,6 +324,15 @@ class AdminServer:
                 with trio.fail_after(_IDLE_S):
                     await stream.send_all(too_long + b"\n")
                 return
+
+
+async def _handle_attachments(applications: Applications, request: Request) -> object:
+    client = _decode_client(request.client or "")
+    if request.op == "attachments":
+        return {"attachments": applications.attachments(client)}
+    if request.op == "attach" and request.value is None:
+        raise RequestError("the request `attach` needs the field `value`; use `detach` to delete a value")
+    return {"replicas": await applications.attach(client, request.name or "", request.value)}
 
 
 def _check_arguments(request: Request) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 import stat
+from collections.abc import Generator
 from pathlib import Path
 from typing import Any
 
@@ -70,6 +71,29 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
             f"the daemon closed {path} without answering", "It may be stopping: see `journalctl -u gossipsa`"
         )
     return decode_answer(line)
+
+
+def follow_daemon(
+    path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT_S
+) -> Generator[dict[str, Any], None, None]:
+    """Sends one request and yields the lines of its endless answer. Raises like `ask_daemon`.
+
+    `within_s` limits only the sending, because the daemon may have nothing to say for a long time.
+    """
+    try:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
+            stream.settimeout(within_s)
+            stream.connect(str(path))
+            stream.sendall(msgspec.json.encode(request) + b"\n")
+            stream.settimeout(None)
+            with stream.makefile("rb") as lines:
+                while (line := lines.readline(ANSWER_BYTES_MAX)).endswith(b"\n"):
+                    yield decode_answer(line)
+    except OSError as error:
+        raise _diagnose(path, error, within_s) from None
+    raise DaemonUnreachableError(
+        f"the daemon closed {path}", "It may be stopping: see `journalctl -u gossipsa`"
+    )
 
 
 def _diagnose(path: Path, error: OSError, within_s: float) -> DaemonUnreachableError:

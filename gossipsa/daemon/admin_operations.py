@@ -29,6 +29,18 @@ OPERATIONS = {
         'Adds a client to a gateway that has no IKE daemon (`ike = "none"`). For demos and tests.',
         ("client", "state"),
     ),
+    "watch": Operation(
+        "Streams the clients that this gateway serves: a [snapshot](#snapshot-line), then a line for each "
+        "change, until the connection is closed."
+    ),
+    "attach": Operation(
+        'Sets an attachment of a client. Returns `{"replicas": N}`, the number of replicas that have it.',
+        ("client", "name", "value"),
+    ),
+    "detach": Operation("Deletes an attachment, and answers like `attach`.", ("client", "name")),
+    "attachments": Operation(
+        'Returns `{"attachments": {...}}` with a client\'s values by name, as base64.', ("client",)
+    ),
     "trust": Operation("Installs a newer trust list, and distributes it to the mesh.", ("trust",)),
     "renew": Operation("Distributes renewed mesh identities to their gateways.", ("identities",)),
     "address": Operation("Moves, pins or unpins a service address.", ("address", "action", "to")),

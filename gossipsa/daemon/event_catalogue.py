@@ -425,6 +425,28 @@ _REPLICATION = (
         "A gateway sent a copy of a client that has a newer owner. The sender is notified.",
     ),
     EventKind(
+        "updown-run",
+        "info",
+        "had its updown script run",
+        "gossipsa ran the updown script for a client that moved here or away. The detail has the verb.",
+    ),
+    EventKind(
+        "updown-failed",
+        "warning",
+        "did not have its updown script run successfully",
+        "The updown script of a client that moved failed, ran for more than 10 s, or was skipped.",
+        action="The detail has the script's error. The script runs in the sandbox of `gossipsa.service`: see "
+        "docs/applications.md.",
+    ),
+    EventKind(
+        "neighbour-proxy-failed",
+        "warning",
+        "cannot answer or announce ARP or neighbour discovery for its clients",
+        "charon has the `farp` plugin, and gossipsa could not do its job for clients that moved here.",
+        action="Check that the interface in the detail is up, and that gossipsa has CAP_NET_RAW.",
+        is_repeated=True,
+    ),
+    EventKind(
         "attachment-refused",
         "warning",
         "has no room for another attachment",

@@ -39,6 +39,8 @@ from gossipsa.core.model.inputs import (
 )
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon.applications import Applications
+from gossipsa.daemon.charon_plugins import CharonPlugins
 from gossipsa.daemon.charon_pools import read_pools
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.collector import thaw_now_and_then
@@ -130,6 +132,7 @@ class Service:
             optional_effects=OPTIONAL_EFFECTS,
         )
         self._owned = OwnedClients(self.gateway.inspection, tell=self._tell)
+        self._plugins = CharonPlugins(configuration.charon, self._owned, report=log.report)
         self._seeds = SeedResolver(
             lambda: self._reloader.configuration,
             reloaded=self._reloader.wait,
@@ -221,6 +224,7 @@ class Service:
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
             address=self._addresses.ask,
+            applications=Applications(self._owned),
         )
         self._admin = AdminServer(
             configuration.admin_socket, AdminRequests(actions, counts=counts, report=log.report)
@@ -270,6 +274,7 @@ class Service:
                 self._admin.run,
                 self._state.run,
                 self._questions.run,
+                self._plugins.run,
             ):
                 nursery.start_soon(part)
             nursery.start_soon(self._ike_messages.send_waiting)
@@ -382,6 +387,7 @@ class Service:
                 self._counters.forget(client)
             case IkeDaemonStarted():
                 self._ike_daemon_seen.set()
+                self._plugins.charon_started()
                 self._examiner.note_change()
                 self._addresses.look_again()
             case CapabilitiesChanged():
@@ -397,6 +403,7 @@ class Service:
 
     async def _take_answer(self, answer: Input) -> None:
         self._progress.look()
+        self._plugins.hear(answer)
         if isinstance(answer, ClientsAdopted):
             for client in answer.absent:
                 self._counters.forget(client)

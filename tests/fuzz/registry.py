@@ -11,6 +11,7 @@ from tests.fuzz import (
     guard_targets,
     ike_targets,
     mesh_targets,
+    neighbour_targets,
     setup_targets,
     ticket_targets,
     track_targets,
@@ -31,6 +32,7 @@ def all_targets() -> dict[str, Target]:
         setup_targets,
         guard_targets,
         track_targets,
+        neighbour_targets,
         client_targets,
         ticket_targets,
     ):

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from gossipsa import examination, status
+from gossipsa import client_events, examination, status
 from gossipsa.cli.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -79,6 +79,12 @@ OBJECTS: dict[type, str] = {
 """The headings of objects that occur inside outputs. Links use them, so keep them when renaming a class."""
 ADMIN_OBJECTS: dict[type, str] = {
     Request: "Request",
+    client_events.SnapshotHeader: "Snapshot line",
+    client_events.Present: "Present line",
+    client_events.Arrived: "Arrived line",
+    client_events.Changed: "Changed line",
+    client_events.Left: "Left line",
+    client_events.Client: "Watched client",
     MeshAnswer: "Mesh answer",
     Found: "Search result",
     status.ClientExplanation: "Client report",

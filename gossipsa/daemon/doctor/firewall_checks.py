@@ -39,8 +39,6 @@ def check_firewall(
             for pool in pools[name]:
                 ours = [each for each in pools[own] if each[0].version == pool[0].version]
                 missing = list(_missing(hook, rules, ours, pool))
-                if not missing and not hook.is_nat and gateways[own].has_updown:
-                    missing = list(_left_to_script(hook, rules, pool))
                 if missing and pool[0].version in hook.versions:
                     lacking[f"{_network_around(pool)} of {name}"] = None
                     additions.update(dict.fromkeys(missing))
@@ -75,23 +73,6 @@ def _missing(
                 continue
             if not any(_may_replace(other, rule, side, pool) for other in rules):
                 yield rule.text.replace(match.text, str(_network_around(pool)), 1)
-
-
-def _left_to_script(hook: FirewallHook, rules: Sequence[FirewallRule], pool: _Bounds) -> Iterator[str]:
-    """The rules for a pool, if only an updown script opens the firewall. It does not run on failover."""
-    anything = AddressMatch(text="", networks=None)
-    wanted = FirewallRule(
-        text="", chain=hook.chain, target="ACCEPT", addresses={"s": anything}, conditions=frozenset()
-    )
-    if any(_may_replace(other, wanted, "s", pool) for other in rules):
-        return
-    network, family = _network_around(pool), "ip" if pool[0].version == 4 else "ip6"
-    if hook.program.startswith("nft "):
-        yield f"{family} saddr {network} meta ipsec exists accept"
-        yield f"{family} daddr {network} rt ipsec exists accept"
-    else:
-        yield f"-I {hook.chain} -s {network} -m policy --dir in --pol ipsec -j ACCEPT"
-        yield f"-I {hook.chain} -d {network} -m policy --dir out --pol ipsec -j ACCEPT"
 
 
 def _names(match: AddressMatch, pool: _Bounds) -> bool:

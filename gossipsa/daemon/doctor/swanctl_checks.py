@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping
 
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, Source
 from gossipsa.examination import Check, Finding, named, problem, warning
 
 _CONNECTIONS, _CHILDREN = "connections.", ".children."
+_HIDDEN = re.compile(r"(?<![\w./-])/(?:home|tmp|var/tmp|run/user)/")
 _NO_SCRIPT = (
-    "charon runs the updown script for clients that connect here, but not for clients that fail over to here"
+    "the updown command uses /home, /run/user or a temporary directory, which gossipsa.service hides, so it "
+    "fails for clients that move here or away"
 )
-_WITHOUT_SCRIPT = (
-    "set up permanently, for the pools and networks of all gateways, what the script does for each client, "
-    "such as firewall rules"
-)
+_WITHOUT_SCRIPT = "move the script to /usr/local/sbin or /etc: see docs/applications.md"
 
 
 def check_children(settings: Mapping[str, str], *, interface_ids: Collection[int]) -> Iterator[Finding]:
@@ -32,7 +32,7 @@ def check_children(settings: Mapping[str, str], *, interface_ids: Collection[int
         if not child or not name.startswith(_CONNECTIONS):
             continue
         where = f"{connection}/{child}"
-        if key == "updown" and value:
+        if key == "updown" and _HIDDEN.search(value):
             with_script[where] = None
         elif key in ("if_id_in", "if_id_out") and not _has_interface(value, interface_ids):
             without_interface.setdefault(value, {})[where] = None
@@ -60,12 +60,12 @@ def check_configured_children(
     with_script = [
         f"conn {name}"
         for name, connection in configuration.connections.items()
-        if connection.source is Source.IPSEC_CONF and connection.children[name].updown
+        if connection.source is Source.IPSEC_CONF and _HIDDEN.search(connection.children[name].updown)
     ]
     if with_script:
         yield warning(
             Check.CONNECTIONS,
-            f"{named(with_script)} (leftfirewall or leftupdown): {_NO_SCRIPT}",
+            f"{named(with_script)} (leftupdown): {_NO_SCRIPT}",
             _WITHOUT_SCRIPT,
         )
 

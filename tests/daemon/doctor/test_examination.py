@@ -96,7 +96,8 @@ def test_ipsec_conf_gateway_as_an_installer_leaves_it(tmp_path: Path) -> None:
         found = examine(configured(tmp_path), is_running=True)
     assert found.digest.pools == {"10.10.10.0/24": "10.10.10.1-10.10.10.254"}
     assert f"of {tmp_path}/ipsec.conf forgets its leases" in causes(found, Check.POOLS)
-    assert "conn clients (leftfirewall or leftupdown)" in causes(found, Check.CONNECTIONS, "warning")
+    assert found.digest.has_updown
+    assert "updown" not in causes(found, Check.CONNECTIONS, "warning")
     assert any("`reauth=no`" in each.remedy and "`ipsec reload`" in each.remedy for each in found.findings)
     assert "preshared" not in causes(found, Check.SECRETS)
     assert "'lan'" not in causes(found, Check.SECRETS)

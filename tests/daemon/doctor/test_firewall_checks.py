@@ -68,14 +68,13 @@ def test_rules_of_the_remedy_end_the_problem(program: str) -> None:
     assert findings(setup) == []
 
 
-def test_rules_of_an_updown_script_do_not_cover_clients_that_fail_over() -> None:
+def test_rules_of_an_updown_script_need_no_fixed_counterpart() -> None:
     setup = (
         "iptables-nft -P FORWARD DROP\n"
         "iptables-nft -A FORWARD -s 10.10.1.1 -m policy --dir in --pol ipsec -j ACCEPT\n"
         "iptables-nft -A FORWARD -d 10.10.1.1 -m policy --dir out --pol ipsec -j ACCEPT\n"
     )
-    (line,) = findings(setup)
-    assert findings(setup + "".join(f"iptables-nft {rule}\n" for rule in re.findall("`(.*?)`", line))) == []
+    assert findings(setup) == []
 
 
 @pytest.mark.parametrize(

@@ -26,8 +26,8 @@ def swanctl_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     ("settings", "cause"),
     [
         (
-            "updown = /usr/lib/ipsec/_updown iptables",
-            "charon runs the updown script for clients that connect",
+            "updown = /home/admin/updown.sh",
+            "which gossipsa.service hides",
         ),
         ("if_id_out = 7", "no XFRM interface has the if_id 7"),
         ("if_id_in = %unique", "no XFRM interface has the if_id %unique"),
@@ -44,7 +44,13 @@ def test_what_a_taker_would_lack_is_told_with_its_remedy(
 
 
 @pytest.mark.parametrize(
-    "settings", ["local_ts = 10.1.0.0/16", "if_id_out = 0x2a", "if_id_in = 0", "updown ="]
+    "settings",
+    [
+        "local_ts = 10.1.0.0/16",
+        "if_id_out = 0x2a",
+        "if_id_in = 0",
+        "updown = /usr/lib/ipsec/_updown iptables",
+    ],
 )
 def test_what_goes_on_is_not_mentioned(swanctl_file: Path, settings: str) -> None:
     swanctl_file.write_text(_CHILD.format(settings=settings))
@@ -52,6 +58,6 @@ def test_what_goes_on_is_not_mentioned(swanctl_file: Path, settings: str) -> Non
 
 
 def test_hundreds_of_sites_are_one_finding() -> None:
-    settings = {f"connections.site{number}.children.net.updown": "/bin/up" for number in range(300)}
+    settings = {f"connections.site{number}.children.net.updown": "/tmp/up" for number in range(300)}
     (finding,) = check_children(settings, interface_ids=())
     assert finding.cause.startswith("site0/net, site1/net, site2/net and 297 more: ")

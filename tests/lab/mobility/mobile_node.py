@@ -28,6 +28,7 @@ def main() -> None:
     parser.add_argument("--care-of", type=ipaddress.IPv6Address, required=True)
     parser.add_argument("--interval-ms", type=int, required=True)
     parser.add_argument("--output", type=Path, required=True)
+    parser.add_argument("--once", action="store_true", help="send no update after the first acknowledgement")
     arguments = parser.parse_args()
     is_running = True
 
@@ -45,7 +46,8 @@ def main() -> None:
             update = headers.BindingUpdate(sequence=sequence, care_of=arguments.care_of)
             # Without an SA the kernel sends nothing.
             with contextlib.suppress(OSError):
-                plain.sendto(headers.encode_update(update), (arguments.agent, 0))
+                if not (arguments.once and acknowledged):
+                    plain.sendto(headers.encode_update(update), (arguments.agent, 0))
             ends_at = time.monotonic() + arguments.interval_ms / 1000
             while (left_s := ends_at - time.monotonic()) > 0 and select.select([plain], [], [], left_s)[0]:
                 answer = headers.decode_acknowledgement(plain.recv(2048))

@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from gossipsa.daemon.config import admin_socket_of
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.forks import fork_module
@@ -28,6 +29,15 @@ _SETTLE_S = 3.0
 
 def address_mobile(results: Path) -> dict[str, Any]:
     """The home agent loses power. Its mobile node goes on registering at the same address."""
+    return _lose_home_agent(results, keeps_bindings=False)
+
+
+def address_mobile_bindings(results: Path) -> dict[str, Any]:
+    """The node registers only once. Home agents attach its binding, and keep sending to it."""
+    return _lose_home_agent(results, keeps_bindings=True)
+
+
+def _lose_home_agent(results: Path, *, keeps_bindings: bool) -> dict[str, Any]:
     agent, care_of = topology.GATEWAY["a"].service(6), topology.CLIENT.address_6
     with Laboratory(results, clients=1, bystanders=0, kind=ClientKind(outside=6, service="lan")) as lab:
         for charon in lab.gateways.values():
@@ -40,10 +50,13 @@ def address_mobile(results: Path) -> dict[str, Any]:
         lab.start_gateways()
         lab.start_gossipsa()
         registered = {gateway.name: lab.scratch / f"bindings-{gateway.name}" for gateway in topology.GATEWAYS}
-        agents = [
-            fork_module(name, "tests.lab.mobility.home_agent", ["--output", str(path)])
-            for name, path in registered.items()
-        ]
+        agents = []
+        for name, path in registered.items():
+            options = ["--output", str(path)]
+            if keeps_bindings:
+                options += ["--admin-socket", str(admin_socket_of(lab.nodes[name].configuration))]
+                options += ["--repeat-ms", str(_INTERVAL_MS)]
+            agents.append(fork_module(name, "tests.lab.mobility.home_agent", options))
         lab.connect_clients()
         wait_until(
             lambda: lab.client_host.established_children() >= 2, timeout_s=_TIMEOUT_S, what="SAs for bindings"
@@ -51,6 +64,7 @@ def address_mobile(results: Path) -> dict[str, Any]:
         acknowledged = lab.scratch / "acknowledged.json"
         options = ["--home", _HOME, "--agent", agent, "--care-of", care_of]
         options += ["--interval-ms", str(_INTERVAL_MS), "--output", str(acknowledged)]
+        options += ["--once"] if keeps_bindings else []
         program = fork_module(topology.CLIENT.name, "tests.lab.mobility.mobile_node", options)
         try:
             wait_until(registered["a"].exists, timeout_s=_TIMEOUT_S, what="a binding")
@@ -87,7 +101,12 @@ def address_mobile(results: Path) -> dict[str, Any]:
             "acknowledged_before": sum(each < fault_ns for each in answers),
             "acknowledged_after": sum(each > fault_ns for each in answers),
             "bindings": {
-                name: [json.loads(line)[1:] for line in path.read_text().splitlines()]
+                name: [json.loads(line)[1:4] for line in path.read_text().splitlines()]
+                for name, path in registered.items()
+                if path.exists()
+            },
+            "learned_from": {
+                name: [json.loads(line)[4] for line in path.read_text().splitlines()]
                 for name, path in registered.items()
                 if path.exists()
             },

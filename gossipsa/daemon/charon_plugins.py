@@ -1,0 +1,47 @@
+"""Stands in for the plugins of charon that ignore imported clients: `updown` and `farp`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import trio
+
+from gossipsa.backends.arrivals.charon_queries import CharonQueries
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import ClientRestored, Input
+from gossipsa.daemon.gathered_inputs import GatheredInputs
+from gossipsa.daemon.neighbour_proxy import NeighbourProxy
+from gossipsa.daemon.owned_clients import OwnedClients
+from gossipsa.daemon.updown_scripts import UpdownScripts
+
+
+class CharonPlugins:
+    """Runs `UpdownScripts` and `NeighbourProxy`. Does nothing on a gateway without charon."""
+
+    def __init__(
+        self, settings: CharonSettings | None, owned: OwnedClients, *, report: Callable[[Report], None]
+    ) -> None:
+        self._parts: tuple[UpdownScripts | NeighbourProxy, ...] = ()
+        if settings is not None:
+            charon = CharonQueries(settings)
+            self._parts = (
+                UpdownScripts(owned, charon, report=report),
+                NeighbourProxy(owned, charon, report=report),
+            )
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            for part in self._parts:
+                nursery.start_soon(part.run)
+
+    def charon_started(self) -> None:
+        for part in self._parts:
+            part.charon_started()
+
+    def hear(self, answer: Input) -> None:
+        """Look at the result of an effect on its way to the core."""
+        for each in answer.inputs if isinstance(answer, GatheredInputs) else (answer,):
+            if isinstance(each, ClientRestored):
+                for part in self._parts:
+                    part.restored(each.client)

@@ -1,0 +1,177 @@
+"""Clients have addresses of the inner LAN, with `farp`, and a firewall that only an updown script opens."""
+
+import subprocess
+import time
+from pathlib import Path
+from typing import Any
+
+from tests.lab import topology
+from tests.lab.client_kind import ClientKind
+from tests.lab.inner_routes import InnerRoutes
+from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
+
+_TIMEOUT_S = 40.0
+_LAN = "inner"
+_SCRIPT = """#!/bin/sh
+case $PLUTO_VERB in up*) action=-I;; *) action=-D;; esac
+case $PLUTO_VERB in *-v6) ;; *)
+    iptables-legacy -w $action FORWARD -d "$PLUTO_PEER_CLIENT" \\
+        -m policy --dir out --pol ipsec --reqid "$PLUTO_REQID" -j ACCEPT || exit
+esac
+echo $(env | grep ^PLUTO_ | sort) >> "$1"
+"""
+
+
+def arrivals(results: Path) -> dict[str, Any]:
+    """Two clients are drained from a. Their new owner loses power, and then they disconnect."""
+    with Laboratory(results, clients=2, bystanders=0, kind=ClientKind(inside=(4, 6))) as lab:
+        lab.inner_routes.close()
+        lab.inner_routes = InnerRoutes(())
+        _make_one_lan()
+        logs = _configure(lab)
+
+        def calls(name: str) -> list[dict[str, str]]:
+            lines = logs[name].read_text().splitlines()
+            return [dict(word.split("=", 1) for word in line.split()) for line in lines]
+
+        def wait_for_calls(count: int) -> None:
+            wait_until(
+                lambda: sum(len(calls(name)) for name in logs) >= count,
+                timeout_s=_TIMEOUT_S,
+                what=f"{count} calls",
+            )
+
+        lab.start_gateways()
+        lab.start_gossipsa()
+        lab.connect_clients()
+        lab.wait_replicated(copies=2)
+        addresses = [each for status in lab.client_statuses().values() for each in status.virtual_addresses]
+        ipv4 = [each for each in addresses if ":" not in each]
+        findings: dict[str, Any] = {"addresses": addresses, "before": _reach(ipv4)}
+
+        lab.nodes["a"].command("drain", timeout_s=_TIMEOUT_S)
+        assert lab.wait_until_moved(lab.client_statuses(), away_from="a", timeout_s=_TIMEOUT_S)
+        wait_for_calls(12)
+        findings["owners_after_drain"] = owners = _owners(lab)
+        findings["announced"] = _neighbours(ipv4)
+        findings["after_drain"] = _reach(addresses)
+        # The old owner's farp still answers a new request. The new owner has the last word.
+        topology.change_server([f"neighbour flush dev {_LAN}"])
+        findings["after_flush"] = _reach(addresses)
+        time.sleep(0.5)
+        findings["resolved"] = _neighbours(addresses)
+
+        lab.wait_replicated(copies=1)
+        dead = owners[ipv4[0]]
+        moving = [name for name, owner in lab.gateways_serving().items() if owner == dead]
+        lab.power_cut(dead)
+        assert lab.wait_until_moved(moving, away_from=dead, timeout_s=_TIMEOUT_S)
+        wait_for_calls(12 + 2 * len(moving))
+        findings["owners_after_cut"] = _owners(lab)
+        findings["after_cut"] = _reach(addresses)
+        findings["resolved_after_cut"] = _neighbours(addresses)
+
+        (last,) = set(findings["owners_after_cut"].values())
+        with lab.client_host.vici() as vici:
+            for client in lab.clients:
+                vici.request("terminate", {"ike": client.name, "timeout": "10000"})
+        wait_for_calls(16 + 2 * len(moving))
+        topology.change_server([f"neighbour flush dev {_LAN}"])
+        findings["after_disconnect"] = {each: _ping(each) for each in addresses if ":" in each}
+        findings["resolved_after_disconnect"] = _neighbours([each for each in addresses if ":" in each])
+        return findings | {
+            "last": last,
+            "calls": {name: calls(name) for name in logs},
+            "rules_left": {
+                name: topology.in_namespace(name, ["iptables-legacy", "-w", "-S", "FORWARD"]).count("reqid")
+                for name in ("a", last)
+            },
+            "failures": sum(
+                node.count_logged(event)
+                for node in lab.nodes.values()
+                for event in ("updown-failed", "neighbour-proxy-failed")
+            ),
+        }
+
+
+def _make_one_lan() -> None:
+    """Bridge the server's legs. The server has no routes to the clients: they look like its neighbours."""
+    commands = [f"link add {_LAN} type bridge mcast_snooping 0", f"link set {_LAN} up"]
+    for gateway in topology.GATEWAYS:
+        leg = topology.towards(gateway.name)
+        commands += [
+            f"route flush dev {leg}",
+            f"address flush dev {leg} scope global",
+            f"link set {leg} master {_LAN}",
+        ]
+        topology.in_namespace(topology.SERVER, ["ip", "-6", "route", "flush", "dev", leg])
+        firewall = "iptables-legacy -w -A FORWARD -d 192.168.7.128/25 -j DROP"
+        topology.in_namespace(gateway.name, firewall.split())
+    commands += [
+        f"route replace {topology.INNER_NETWORK} dev {_LAN} src {topology.SERVER_ADDRESS}",
+        f"address add {topology.SERVER_ADDRESS_6}/64 dev {_LAN} nodad",
+    ]
+    topology.change_server(commands)
+
+
+def _configure(lab: Laboratory) -> dict[str, Path]:
+    """Give each charon pools within the LAN, both plugins and the script. Return the scripts' logs."""
+    script = lab.scratch / "updown"
+    script.write_text(_SCRIPT)
+    logs = {}
+    for number, gateway in enumerate(topology.GATEWAYS):
+        charon = lab.gateways[gateway.name]
+        logs[gateway.name] = log = lab.scratch / f"updown-{gateway.name}.log"
+        log.touch()
+        settings, swanctl = charon.directory / "strongswan.conf", charon.swanctl_directory / "swanctl.conf"
+        settings.write_text(settings.read_text().replace("socket-default", "socket-default farp updown", 1))
+        swanctl.write_text(
+            swanctl.read_text()
+            .replace(gateway.pool, f"192.168.7.{128 + 16 * number}/28")
+            .replace(gateway.pool_6, f"fd07::{number + 1}:0/112")
+            .replace("local_ts =", f"updown = sh {script} {log}\n local_ts =")
+        )
+    return logs
+
+
+def _owners(lab: Laboratory) -> dict[str, str]:
+    serving = lab.gateways_serving()
+    return {
+        each: serving[name]
+        for name, status in lab.client_statuses().items()
+        for each in status.virtual_addresses
+    }
+
+
+def _ping(address: str, *, within_s: int = 2) -> bool:
+    words = [
+        "ip",
+        "netns",
+        "exec",
+        topology.SERVER,
+        "ping",
+        "-n",
+        "-i",
+        "0.3",
+        "-c",
+        "1",
+        "-w",
+        str(within_s),
+    ]
+    return subprocess.run([*words, address], capture_output=True, check=False).returncode == 0
+
+
+def _reach(addresses: list[str]) -> dict[str, bool]:
+    return {each: _ping(each, within_s=4) for each in addresses}
+
+
+def _neighbours(addresses: list[str]) -> dict[str, str | None]:
+    """The gateway whose hardware address the server has for each address."""
+    gateways = {
+        topology.in_namespace(each.name, ["cat", f"/sys/class/net/{each.lan}/address"]).strip(): each.name
+        for each in topology.GATEWAYS
+    }
+    rows = [line.split() for line in topology.in_namespace(topology.SERVER, ["ip", "neighbour"]).splitlines()]
+    cached = {row[0]: row[row.index("lladdr") + 1] for row in rows if "lladdr" in row}
+    return {each: gateways.get(cached.get(each, "")) for each in addresses}
