@@ -124,7 +124,8 @@ class NeighbourProxy:
 
     def _go_idle(self) -> None:
         self._networks = None
-        for waiting in (*self._rounds, self._corrections):
+        self._corrections.clear()
+        for waiting in self._rounds:
             waiting.clear()
 
     async def _answer(self, neighbours: NeighbourSocket, networks: ProxiedNetworks) -> None:

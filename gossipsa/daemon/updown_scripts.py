@@ -106,7 +106,7 @@ class UpdownScripts:
         """Bring a client's CHILD_SAs in line with its record. The arguments apply to new CHILD_SAs."""
         known = self._children.get(record.client, {})
         children = self._children[record.client] = {
-            key: known.pop(key, None) or _Child(needs_up, is_imported)
+            key: known.pop(key, _Child(needs_up, is_imported))
             for key in dict.fromkeys(map(_key_of, record.state.children))
         }
         self._end(record.client, known.values(), is_deleted=True)

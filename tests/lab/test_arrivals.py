@@ -12,7 +12,7 @@ _OF_THE_GATEWAY = ("PLUTO_ME", "PLUTO_REQID", "PLUTO_UNIQUEID", "PLUTO_UDP_ENC")
 
 def test_moved_clients_are_found_on_the_lan(run_scenario: RunScenario) -> None:
     findings = run_scenario("arrivals", timeout_s=_TIMEOUT_S)
-    for step in ("before", "after_drain", "after_flush", "after_cut"):
+    for step in ("before", "after_drain", "after_flush", "after_cut", "after_restart"):
         assert all(findings[step].values()), step
     assert findings["announced"].items() <= findings["owners_after_drain"].items()
     assert findings["resolved"] == findings["owners_after_drain"]
@@ -34,7 +34,7 @@ def test_each_up_has_one_down_and_the_variables_of_charon(run_scenario: RunScena
     last = findings["last"]
     by_charon = calls("a", "up", without=_OF_THE_GATEWAY)
     assert len(by_charon) == len(findings["addresses"])
-    assert calls(last, "up", without=_OF_THE_GATEWAY) == by_charon
+    assert calls(last, "up", without=_OF_THE_GATEWAY) == sorted(2 * by_charon)
     assert calls("a", "down", without=()) == calls("a", "up", without=())
     assert calls(last, "down", without=("PLUTO_INTERFACE",)) == calls(
         last, "up", without=("PLUTO_INTERFACE",)

@@ -24,7 +24,7 @@ echo $(env | grep ^PLUTO_ | sort) >> "$1"
 
 
 def arrivals(results: Path) -> dict[str, Any]:
-    """Two clients are drained from a. Their new owner loses power, and then they disconnect."""
+    """Two clients are drained from a. Their new owner loses power, the last charon restarts, and they leave."""
     with Laboratory(results, clients=2, bystanders=0, kind=ClientKind(inside=(4, 6))) as lab:
         lab.inner_routes.close()
         lab.inner_routes = InnerRoutes(())
@@ -73,13 +73,22 @@ def arrivals(results: Path) -> dict[str, Any]:
         findings["resolved_after_cut"] = _neighbours(addresses)
 
         (last,) = set(findings["owners_after_cut"].values())
+        lab.gateways[last].kill()
+        lab.gateways[last].start()
+        lab.gateways[last].wait_ready()
+        wait_for_calls(20 + 2 * len(moving))
+        topology.change_server([f"neighbour flush dev {_LAN}"])
+        findings["after_restart"] = _reach(addresses)
+
         with lab.client_host.vici() as vici:
             for client in lab.clients:
                 vici.request("terminate", {"ike": client.name, "timeout": "10000"})
-        wait_for_calls(16 + 2 * len(moving))
+        wait_for_calls(24 + 2 * len(moving))
         topology.change_server([f"neighbour flush dev {_LAN}"])
-        findings["after_disconnect"] = {each: _ping(each) for each in addresses if ":" in each}
-        findings["resolved_after_disconnect"] = _neighbours([each for each in addresses if ":" in each])
+        # Only IPv6, because the farp of a still answers for IPv4.
+        ipv6 = [each for each in addresses if ":" in each]
+        findings["after_disconnect"] = {each: _ping(each) for each in ipv6}
+        findings["resolved_after_disconnect"] = _neighbours(ipv6)
         return findings | {
             "last": last,
             "calls": {name: calls(name) for name in logs},
