@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from pathlib import Path
-from random import Random
 
+import msgspec
 import pytest
 import trio
 
@@ -16,10 +16,9 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon import updown_scripts
 from gossipsa.daemon.owned_clients import OwnedClients
 from gossipsa.ipsec.security_association import IkeSpis
-from tests.client_states import make_client_state
-from tests.core.tickets.test_ticket import record
+from tests.core.tickets.test_ticket import long_state, record
 
-RECORD = record(make_client_state(Random(1)))
+RECORD = record(msgspec.structs.replace(long_state(), children=long_state().children[:1]))
 CHILD = RECORD.state.children[0]
 IDENTITY = "$(exit 1); `exit 1` '\""
 
@@ -42,7 +41,7 @@ class Gateway:
 
     async def established(self, wanted: Collection[IkeSpis]) -> dict[IkeSpis, object]:
         child = {"name": CHILD.name, "spi-in": f"{CHILD.inbound_spi:08x}"}
-        return dict.fromkeys(wanted, {"remote-id": IDENTITY, "child-sas": {"1": child}})
+        return {spis: {"remote-id": IDENTITY, "child-sas": {"1": child}} for spis in wanted}
 
     def change(self, cause: OwnershipCause) -> None:
         before, self._record = self._record, None if self._record else RECORD

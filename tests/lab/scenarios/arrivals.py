@@ -24,7 +24,7 @@ echo $(env | grep ^PLUTO_ | sort) >> "$1"
 
 
 def arrivals(results: Path) -> dict[str, Any]:
-    """Two clients are drained from a. Their new owner loses power, the last charon restarts, and they leave."""
+    """A drain, a power cut at the new owner, a restart of the last charon, and a disconnect."""
     with Laboratory(results, clients=2, bystanders=0, kind=ClientKind(inside=(4, 6))) as lab:
         lab.inner_routes.close()
         lab.inner_routes = InnerRoutes(())
