@@ -7,13 +7,12 @@ configuration files, and identities reach it only as environment variables.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from itertools import product
 from typing import NamedTuple
 
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, Source
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
-from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import ChildSa, IkeSa
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 
@@ -87,7 +86,7 @@ def calls_for(
         "PLUTO_MY_ID": text(listed_ike_sa, "local-id"),
         "PLUTO_PEER": str(ike_sa.remote.address),
         "PLUTO_PEER_ID": text(listed_ike_sa, "remote-id"),
-        **dict(_virtual_ips(ike_sa.virtual_addresses)),
+        **dict(_virtual_ips(listed_ike_sa)),
         **dict(_optional(script, ike_sa, listed_ike_sa, listed_child)),
     }
     for local, remote in product(child.local_selectors, child.remote_selectors):
@@ -110,7 +109,10 @@ def calls_for(
         )
 
 
-def _virtual_ips(addresses: tuple[IpAddress, ...]) -> Iterator[tuple[str, str]]:
+def _virtual_ips(listed_ike_sa: ViciMessage) -> Iterator[tuple[str, str]]:
+    """From the listing, because the record of a new client gets its virtual IPs after its CHILD_SAs."""
+    listed = listed_ike_sa.get("remote-vips")
+    addresses = [ip_address(each) for each in listed] if isinstance(listed, list) else []
     if addresses:
         yield "PLUTO_PEER_SOURCEIP", str(addresses[0])
     for version in (4, 6):

@@ -82,11 +82,12 @@ def _lose_home_agent(results: Path, *, keeps_bindings: bool) -> dict[str, Any]:
             time.sleep(2 * _SETTLE_S)
             end_ns = time.time_ns()
         finally:
-            program.terminate()
-            program.wait(_TIMEOUT_S)
+            # The agents stop first: without its program, the node's kernel answers them with ICMP errors.
             for each in agents:
                 each.kill()
                 each.wait()
+            program.terminate()
+            program.wait(_TIMEOUT_S)
             print(topology.in_namespace(topology.CLIENT.name, ["cat", "/proc/net/xfrm_stat"]))
             print(topology.in_namespace("a", ["cat", "/proc/net/xfrm_stat"]))
         answers = json.loads(acknowledged.read_text())
