@@ -1,6 +1,6 @@
 """Boot a kernel, run one scenario in it, keep its findings:
 
-    python -m tests.lab SCENARIO [--system debian13] [--results DIRECTORY]
+    python -m tests.lab SCENARIO [--system debian13] [--qemu] [--results DIRECTORY]
 
 Needs root. The findings go to DIRECTORY (default out/lab/SCENARIO, on another system than this machine's
 out/lab/SCENARIO-SYSTEM). On a busy machine GOSSIPSA_LAB_SLOWDOWN=4 lets a quarter of a processor do: the
@@ -25,6 +25,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.lab")
     parser.add_argument("scenario", choices=SCENARIOS)
     parser.add_argument("--system", choices=systems.NAMES, default=systems.own().name)
+    parser.add_argument("--qemu", action="store_true", help="use Debian's ordinary kernel, emulated")
     parser.add_argument("--results", type=Path)
     parser.add_argument("--timeout-s", type=float, default=_TIMEOUT_S)
     arguments = parser.parse_args()
@@ -39,6 +40,7 @@ def main() -> int:
             system=system,
             results=results,
             timeout_s=arguments.timeout_s,
+            uses_qemu=arguments.qemu,
             show=lambda text: print(text, end="", flush=True),
         )
     except KernelUnavailableError as error:

@@ -6,7 +6,7 @@ results directory, and the death of every process it started when it ends.
 
 User-mode Linux runs on the system's files (hostfs), so the job sees the same programs and the same
 Python virtual environment, at the same paths. A system that is not the machine itself always has its own
-kernel.
+kernel. A job that needs more than user-mode Linux has runs under QEMU: see `qemu.py`.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from tests.lab import systems
+from tests.lab import qemu, systems
 from tests.lab.debian_root import PACKAGES, RootUnavailableError
 from tests.lab.interface_module import MODULE, ModuleUnavailableError, interface_module
 from tests.lab.systems import System
@@ -84,7 +84,7 @@ class JobResult:
         exit_status: the job's exit status, or -1 if it left none (its kernel died under it).
         console: what the job and the kernel printed.
         wall_s: from start to end, the boot included.
-        kernel: "host" or "uml".
+        kernel: "host", "uml" or "qemu".
     """
 
     exit_status: int
@@ -165,6 +165,7 @@ def run_job(
     shared: Sequence[Path] = (),
     has_interfaces: bool = False,
     needs_own_kernel: bool = False,
+    uses_qemu: bool = False,
     show: Callable[[str], None] = lambda text: None,
 ) -> JobResult:
     """Run argv as root on a kernel with ESP and wait for it.
@@ -179,6 +180,7 @@ def run_job(
         shared: other directories that it reads, at their paths.
         has_interfaces: it needs XFRM interfaces.
         needs_own_kernel: it changes kernel-wide state, so the machine's kernel must not be used.
+        uses_qemu: it runs on Debian's ordinary kernel. `system` must come from `qemu.with_qemu`.
         show: is given what is printed, as it comes.
 
     Raises:
@@ -196,6 +198,7 @@ def run_job(
         (boot / "scratch").mkdir()
         (boot / "status").mkdir()
         use_host = system.root is None and not needs_own_kernel and host_has_esp()
+        kind = "qemu" if uses_qemu else "host" if use_host else "uml"
         shared = (boot, directory, results, *shared)
         init = boot / "init"
         init.write_text(
@@ -205,11 +208,14 @@ def run_job(
                 results=results,
                 directory=directory,
                 environment=environment or {},
-                use_host=use_host,
+                kind=kind,
             )
         )
         init.chmod(0o755)
-        if use_host:
+        if uses_qemu:
+            command = system.command(qemu.command(boot, writable=(results, boot / "status")), shared=shared)
+            timeout_s *= qemu.WALL_TIME_FACTOR
+        elif use_host:
             command = _host_command(init)
         else:
             _build_preloaded(boot, system, shared)
@@ -226,7 +232,7 @@ def run_job(
             exit_status=exit_status,
             console=console,
             wall_s=time.monotonic() - started,
-            kernel="host" if use_host else "uml",
+            kernel=kind,
         )
 
 
@@ -328,7 +334,7 @@ def _init_script(
     results: Path,
     directory: Path,
     environment: Mapping[str, str],
-    use_host: bool,
+    kind: str,
 ) -> str:
     scratch, status = boot / "scratch", boot / "status"
     variables = {
@@ -341,19 +347,23 @@ def _init_script(
         # The heaps of threads grow by a page or two, each time with a system call.
         "MALLOC_TOP_PAD_": str(1 << 20),
         SCRATCH_ENVIRONMENT_NAME: str(scratch),
-        **({} if use_host else {"LD_PRELOAD": str(boot / f"{_GUEST_CLOCK}.so")}),
+        **({} if kind != "uml" else {"LD_PRELOAD": str(boot / f"{_GUEST_CLOCK}.so")}),
         **environment,
     }
     exports = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
     job = f"cd {shlex.quote(str(directory))} && exec env -i {exports} {shlex.join(argv)}"
-    kernel_setup = _host_setup(results, status) if use_host else _uml_setup(scratch, results, status)
+    kernel_setup = {
+        "host": _host_setup(results, status),
+        "uml": _uml_setup(scratch, results, status),
+        "qemu": qemu.setup(scratch, writable=(results, status), modules=MODULES),
+    }[kind]
     return f"""#!/bin/sh
 {kernel_setup}
 mount -t tmpfs run /run && mkdir /run/netns
 ip link set lo up
 ( {job} ) </dev/null 2>&1
 echo $? > {status}/exit
-{"" if use_host else "$(command -v busybox) poweroff -f"}
+{"" if kind == "host" else "$(command -v busybox) poweroff -f"}
 """
 
 

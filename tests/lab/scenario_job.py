@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from tests.lab import kernel
+from tests.lab import kernel, qemu
 from tests.lab.debian_root import CACHE_ENVIRONMENT_NAME, RootUnavailableError, cache
 from tests.lab.gossipsa_node import PROFILE_ENVIRONMENT_NAME
 from tests.lab.run import SCENARIOS
@@ -22,6 +22,7 @@ def run_scenario(
     system: System,
     results: Path,
     timeout_s: float,
+    uses_qemu: bool = False,
     show: Callable[[str], None] = lambda text: None,
     environment: Mapping[str, str] | None = None,
 ) -> kernel.JobResult:
@@ -29,13 +30,17 @@ def run_scenario(
 
     A scenario that runs daemons of other releases or packages names their roots in an attribute `roots` of
     its function, a tuple of `DebianRoot`: they are made before, and have the same paths inside. One that
-    makes XFRM interfaces has an attribute `has_interfaces`.
+    makes XFRM interfaces has an attribute `has_interfaces`. It runs under QEMU if user-mode Linux cannot get
+    them, as does one with an attribute `needs_full_kernel`.
 
     Raises:
         KernelUnavailableError: it cannot run on this machine.
         JobTimeoutError: it did not end in time.
     """
     kernel.prepare(system)
+    if uses_qemu := uses_qemu or _needs_qemu(name, system):
+        system = qemu.with_qemu(system)
+        kernel.prepare(system)
     roots = getattr(SCENARIOS[name], "roots", ())
     try:
         for root in roots:
@@ -59,10 +64,23 @@ def run_scenario(
         system=system,
         shared=[root.path for root in roots],
         has_interfaces=getattr(SCENARIOS[name], "has_interfaces", False),
+        uses_qemu=uses_qemu,
         show=show,
     )
     (results / "console.txt").write_text(done.console)
     return done
+
+
+def _needs_qemu(name: str, system: System) -> bool:
+    if getattr(SCENARIOS[name], "needs_full_kernel", False):
+        return True
+    # CI, which runs the lab on the machine's own system, has no time for QEMU.
+    if getattr(SCENARIOS[name], "has_interfaces", False) and system.root is not None:
+        try:
+            kernel.xfrm_interface_module(system)
+        except kernel.InterfacesUnavailableError:
+            return True
+    return False
 
 
 def compile_sources(system: System) -> None:
