@@ -109,6 +109,10 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The setting `[addresses] takes`; None if an older version does not report it."""
     linked: dict[str, tuple[str, ...]] = {}
     """The setting `[addresses] linked`."""
+    nat: dict[str, tuple[str, ...]] = {}
+    """The setting `[addresses] nat`."""
+    replicates_connections: bool = False
+    """True if the gateway sends and accepts connection tracking entries."""
     forwards: tuple[int, ...] | None = None
     """The IP versions that the host forwards; None if unknown."""
     has_updown: bool = False

@@ -329,6 +329,32 @@ class AttachmentStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The value, as base64; None for gossipsa's own attachments, whose names start with `gossipsa.`."""
 
 
+class TrackedConnection(msgspec.Struct, frozen=True, kw_only=True):
+    """One connection tracking entry of a client."""
+
+    protocol: str
+    """`tcp`, `udp`, `icmp` or `icmpv6`."""
+    source: str
+    """The address and port that opened the connection. ICMP has no port."""
+    destination: str
+    """The address and port to which it was opened."""
+    nat_source: str
+    """The source after NAT; empty if it is not translated."""
+    nat_destination: str
+    """The destination after NAT; empty if it is not translated."""
+
+
+class TrackedConnections(msgspec.Struct, frozen=True, kw_only=True):
+    """The connection tracking entries of a client that one gateway replicates, or has a copy of."""
+
+    count: int
+    """The number of entries."""
+    unreplicated: int
+    """On the owner: how many more it cannot replicate, counted up to `[connections] per_client_max`."""
+    oldest: tuple[TrackedConnection, ...]
+    """The first 20 entries."""
+
+
 class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """What one gateway knows about a client."""
 
@@ -349,6 +375,8 @@ class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """The client's recent events on this gateway, oldest first."""
     attachments: tuple[AttachmentStatus, ...] = ()
     """The attachments in this gateway's record or copy of the client."""
+    connections: TrackedConnections | None = None
+    """The client's connections; None if this gateway does not replicate connections."""
 
 
 class UnservedClient(msgspec.Struct, frozen=True, kw_only=True):

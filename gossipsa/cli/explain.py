@@ -11,6 +11,7 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.client_account import headline, particulars, prospects
+from gossipsa.cli.client_connections import describe_connections
 from gossipsa.cli.event_phrases import phrase
 from gossipsa.cli.found_client import FoundClient, put_together
 from gossipsa.cli.mesh_answers import MeshAnswers
@@ -71,6 +72,7 @@ def _describe(client: FoundClient) -> Iterator[str]:
         if not index:
             yield ""
         yield warning(plain(remark.text)) if remark.is_warning else plain(remark.text)
+    yield from describe_connections(client)
     if client.history:
         yield ""
         rows = [

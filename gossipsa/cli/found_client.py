@@ -6,7 +6,14 @@ import msgspec
 
 from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.times import now_s
-from gossipsa.status import AttachmentStatus, ClientExplanation, ClientStatus, CopyStatus, Happening
+from gossipsa.status import (
+    AttachmentStatus,
+    ClientExplanation,
+    ClientStatus,
+    CopyStatus,
+    Happening,
+    TrackedConnections,
+)
 
 _OWNER, _REPLICA = "owner", "replica"
 
@@ -57,6 +64,8 @@ class FoundClient(msgspec.Struct, frozen=True, kw_only=True):
     """The client's attachments, from its owner or else from a copy."""
     without_attachments: tuple[str, ...] = ()
     """The gateways whose copy has none of these attachments, usually because they run an older version."""
+    connections: dict[str, TrackedConnections] = {}
+    """The client's connection tracking entries, by each gateway that replicates them."""
 
 
 def put_together(answers: MeshAnswers) -> tuple[FoundClient, ...]:
@@ -99,6 +108,7 @@ def _join(client: str, described: list[ClientExplanation]) -> FoundClient:
         without_attachments=tuple(
             each.own for each, _ in known if explanation.attachments and not each.attachments
         ),
+        connections={each.own: each.connections for each, _ in known if each.connections is not None},
         history=tuple(
             sorted(
                 (_past(event, now) for each in described for event in each.history),

@@ -72,6 +72,7 @@ class Clients:
         self._is_draining = False
         self.service_addresses = parts.service_addresses
         self.protection = parts.protection
+        self.flows = parts.flows.table
         self.fitness = parts.eligibility
 
     def __len__(self) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.model import inputs
+from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
 from gossipsa.core.tickets.resuming import HeardOfTicket
@@ -48,6 +49,8 @@ class InputRouter:
                 parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
+            case FlowInput():
+                parts.flows.handle(event)
             case inputs.AddressInput():
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.IkeReceived():

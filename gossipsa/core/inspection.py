@@ -285,6 +285,7 @@ class Inspection:
             status=self._client_status(client),
             since_s=None if since_ns is None else _age_s(since_ns, now_ns),
             copies=self._plan.copies(owned) if owned is not None else (),
+            connections=self._clients.flows.describe(client),
             taker=(self._plan.taker(owned) or "") if owned is not None else "",
             history=self._history.of_client(client, now_ns=now_ns),
             attachments=tuple(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from gossipsa.core.failover.adoption import clients_named_in
 from gossipsa.core.model import address_messages as addresses
 from gossipsa.core.model import failover_messages as takeover
+from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.outbox import StateMessage
@@ -29,6 +30,9 @@ def route_message(
         case replication.AcknowledgeRecords():
             for client in parts.replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
                 parts.cases.note_copied(client)
+            parts.flows.records_acknowledged(sender, (version.client for version in message.versions))
+        case flows.UpdateFlows() | flows.AcknowledgeFlows():
+            parts.flows.hear(sender, message)
         case replication.AcknowledgeDrops(versions=versions):
             parts.replicator.hear_drops_acknowledged(sender.gateway, versions, now_ns=now_ns)
         case replication.UpdateCounters():

@@ -168,6 +168,15 @@ def schedule_parts(p: Parts) -> Scheduler:
         # Notices to the driver.
         Entry(p.ownership_changes, {Step.SEND: p.ownership_changes.finish}),
         Entry(p.attaching, {Step.SEND: p.attaching.finish}),
+        # Reads the effects of this run's takeovers.
+        Entry(
+            p.flows,
+            {Step.SEND: p.flows.finish, Step.EVERY_SECOND: p.flows.every_second},
+            {
+                Membership.LOST: lambda m: p.flows.gateway_lost(m.name),
+                Membership.RESTARTED: lambda m: p.flows.gateway_lost(m.name),
+            },
+        ),
         # Must be last: it reads the effects of the whole run.
         Entry(p.message_id_sync, {Step.SEND: partial(_sync_message_ids, p)}),
     )

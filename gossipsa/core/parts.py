@@ -39,6 +39,7 @@ from gossipsa.core.failover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.stray_clients import StrayClients
 from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.flows.replication import FlowReplication
 from gossipsa.core.joint_rules import JointRules
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -204,6 +205,10 @@ class Parts:
             conflicts=conflicts,
             connections=connections,
             calls_back=self.reclaim,
+        )
+
+        self.flows = FlowReplication(
+            addresses=settings.addresses, peers=peers, replicator=replicator, store=store, outbox=outbox
         )
 
         self.eligibility = Eligibility(shared)

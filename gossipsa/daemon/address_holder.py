@@ -41,6 +41,7 @@ class AddressHolder:
         tell: passes an input to the core; may block.
         packets: watches for packets from the clients that the core is waiting for.
         pinned: the addresses that the operator pinned during an earlier instance.
+        flows_written: returns once the NAT entries that use these addresses are in the kernel.
     """
 
     def __init__(
@@ -54,7 +55,9 @@ class AddressHolder:
         packets: ClientPackets | None = None,
         pinned: tuple[IpAddress, ...] = (),
         counts: Counts | None = None,
+        flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
     ) -> None:
+        self._flows_written = flows_written
         self._counts = counts or Counts()
         self._pinned = pinned
         self._means = means
@@ -133,6 +136,8 @@ class AddressHolder:
                 announcing.cancel()
             try:
                 if isinstance(effect, TakeAddress):
+                    if self._flows_written is not None:
+                        await self._flows_written([address])
                     await self._means.take(address, effect.epoch)
                     self._held[address] = effect
                     nursery.start_soon(self._announce, address)

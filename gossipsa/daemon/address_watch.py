@@ -33,6 +33,7 @@ class AddressWatch:
 
     Args:
         tell: passes an input to the core; may block.
+        flows_written: see `AddressHolder`.
     """
 
     def __init__(
@@ -42,7 +43,9 @@ class AddressWatch:
         *,
         tell: Callable[[Input], Awaitable[None]],
         counts: Counts | None = None,
+        flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
     ) -> None:
+        self._flows_written = flows_written
         self._counts = counts
         mesh = self._advertised = configuration.gateway.mesh_endpoint.address
         self._configuration = configuration
@@ -122,6 +125,7 @@ class AddressWatch:
             ),
             tell=self._tell,
             counts=self._counts,
+            flows_written=self._flows_written,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

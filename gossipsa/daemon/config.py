@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
+from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings, take_track
 from gossipsa.config_table import ConfigTable, read_toml
@@ -47,6 +48,7 @@ IKE_NAT_PORT = 4500
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
 _DEFAULT_MEANS = AddressBackendSettings()
+_DEFAULT_CONNECTIONS = ConnectionSettings()
 _NO_TRACKING = TrackSettings()
 _TABLES = (
     "gateway",
@@ -55,6 +57,7 @@ _TABLES = (
     "addresses",
     "kernel",
     "replication",
+    "connections",
     "takeover",
     "track",
     "swim",
@@ -143,6 +146,8 @@ class Configuration:
     """The entries of `[mesh] seeds` that are DNS names. `gateway.seeds` has the addresses."""
     track: TrackSettings = _NO_TRACKING
     """The checks whose failure drains this gateway."""
+    connections: ConnectionSettings = _DEFAULT_CONNECTIONS
+    """Whether and how connection tracking entries follow their clients."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
@@ -222,8 +227,9 @@ def load_configuration(file: Path) -> Configuration:
         )
     address_means = addresses.take_settings(
         AddressBackendSettings(),
-        exclude=frozenset({"by", "command", "linked"}),
+        exclude=frozenset({"by", "command", "linked", "nat"}),
         linked=take_linked(addresses, service_addresses),
+        nat=take_linked(addresses, service_addresses, key="nat"),
         by=addresses.take_choice("by", KINDS, "lan"),
         command=addresses.take_texts("command"),
     )
@@ -245,6 +251,7 @@ def load_configuration(file: Path) -> Configuration:
     metrics_listen = metrics.take_endpoint("listen") if "listen" in metrics else None
     metrics.end()
     log = _take_log(top.take_table("log"))
+    connections = top.take_table("connections").take_settings(ConnectionSettings())
     track = take_track(top.take_table("track"))
     top.end()
     return Configuration(
@@ -268,6 +275,7 @@ def load_configuration(file: Path) -> Configuration:
         address_means=address_means,
         seed_names=seed_names,
         track=track,
+        connections=connections,
     )
 
 

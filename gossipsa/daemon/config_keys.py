@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from gossipsa.backends.addresses.settings import AddressBackendSettings
+from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings
@@ -63,6 +64,7 @@ KEYS: dict[str, dict[str, Source]] = {
         **fields_as_keys(XfrmSettings, without=("ike_port", "ike_nat_port")),
     },
     "replication": fields_as_keys(ReplicationSettings),
+    "connections": fields_as_keys(ConnectionSettings),
     "takeover": fields_as_keys(TakeoverSettings),
     "track": fields_as_keys(TrackSettings),
     "swim": {"profile": Source(GatewaySettings, "swim"), **fields_as_keys(SwimSettings)},

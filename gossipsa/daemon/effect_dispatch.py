@@ -12,6 +12,7 @@ from gossipsa.core.model.effects import (
     AdoptClients,
     AttachmentChanged,
     CloseStream,
+    DeleteFlows,
     Effect,
     NoteClientNetworks,
     OpenStream,
@@ -27,6 +28,7 @@ from gossipsa.core.model.effects import (
     SendDatagram,
     SendFrame,
     SendIke,
+    WriteFlows,
 )
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.counters import CounterReader
@@ -61,6 +63,7 @@ class EffectDispatch:
         hold_address: Callable[[AddressEffect], None] | None = None,
         hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
         note_networks: Callable[[NoteClientNetworks], None] = lambda _: None,
+        change_flows: Callable[[WriteFlows | DeleteFlows], None] = lambda _: None,
         recheck_links: Callable[[], None] = lambda: None,
         hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = lambda _: None,
     ) -> None:
@@ -75,6 +78,7 @@ class EffectDispatch:
         self._hold_address = hold_address
         self._hear_gateway = hear_gateway
         self._note_networks = note_networks
+        self._change_flows = change_flows
         self._recheck_links = recheck_links
         self._hear_owned = hear_owned
         self._report = report
@@ -120,6 +124,8 @@ class EffectDispatch:
                     self._note_networks(effect)
                 case OwnedClientChanged() | AttachmentChanged():
                     self._hear_owned(effect)
+                case WriteFlows() | DeleteFlows():
+                    self._change_flows(effect)
                 case RecheckLinks():
                     self._recheck_links()
                 case _:

@@ -968,6 +968,47 @@ _HOST = (
         "drops unencrypted traffic to client networks.",
     ),
     EventKind(
+        "connections-unreplicated",
+        "info",
+        "has connections that are not replicated",
+        "Connection tracking entries of this gateway's clients did not reach a replica, so those connections "
+        "may break in a failover. The detail has the cause. Each cause is reported at most once a minute, "
+        "with the number of entries and the latest client.",
+        action="See docs/connections.md.",
+    ),
+    EventKind(
+        "connections-refused",
+        "warning",
+        "has connections that this replica refused",
+        "This replica did not store connection tracking entries that a client's owner sent. Each cause is "
+        "reported at most once a minute, with the number of entries and the latest client.",
+        action="Use the same `[addresses] nat` and `[connections]` settings on all gateways.",
+    ),
+    EventKind(
+        "connections-unwritten",
+        "warning",
+        "lost connections in the takeover",
+        "The kernel refused connection tracking entries of an arriving client. The tunnel is not affected.",
+        action="Check the error in the detail, and compare `net.netfilter.nf_conntrack_count` with "
+        "`net.netfilter.nf_conntrack_max`.",
+    ),
+    EventKind(
+        "connection-events-lost",
+        "info",
+        "missed changes of connections",
+        "Connections changed faster than gossipsa could read the kernel's events. It lists the whole table "
+        "to catch up.",
+        is_repeated=True,
+    ),
+    EventKind(
+        "connection-tracking-failed",
+        "warning",
+        "cannot read the connection tracking table",
+        "The kernel tracks connections, but gossipsa cannot read or write them. Tunnels still fail over, but "
+        "connections through a stateful firewall or NAT do not. gossipsa tries again every minute.",
+        action="Check the error in the detail, and load the kernel module `nf_conntrack_netlink`.",
+    ),
+    EventKind(
         "unblock-refused",
         "warning",
         "is still blocked in the kernel",

@@ -210,6 +210,7 @@ class Installer:
         answer: passes the result of an effect to the core; may block.
         ike_daemon_seen: set once the IKE daemon has been reached. Adoption waits up to `adoption_wait_s` for
             it, so that a daemon that is not yet reachable is not mistaken for one without clients.
+        flows_written: returns once the connection tracking entries of these clients are in the kernel.
     """
 
     def __init__(
@@ -223,8 +224,10 @@ class Installer:
         ike_daemon_seen: trio.Event,
         report: Callable[[Report], None],
         adoption_wait_s: float = 20.0,
+        flows_written: Callable[[list[ClientId]], Awaitable[None]] | None = None,
     ) -> None:
         self._parts = procedures_by_effect(clients, keeper, numbers)
+        self._flows_written = flows_written
         self._keeper = keeper
         self._checker = checker
         self._answer = answer
@@ -376,6 +379,8 @@ class Installer:
             self._installing += is_install
             if (kind, index) == _ACTIVATION:
                 self._blocked_until_active -= _count_silent(batch)
+            if (kind, index) == (ActivateClient, 0) and self._flows_written is not None:
+                await self._flows_written([effect.client for effect in batch])
             # A started batch is completed or rolled back even during shutdown. Each step has a time limit.
             with trio.CancelScope(shield=True):
                 answers = await procedures[index](batch)

@@ -50,6 +50,7 @@ from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.examiner import Examiner
+from gossipsa.daemon.flow_keeper import FlowKeeper
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.graceful_restart import Successor
 from gossipsa.daemon.ike_messages import IkeMessages
@@ -158,7 +159,10 @@ class Service:
             port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=counts
         )
         resources.callback(self._prober.close)
-        self._addresses = AddressWatch(configuration, ike, tell=self._tell, counts=counts)
+        self._flows = FlowKeeper(configuration, tell=self._tell, report=log.report)
+        self._addresses = AddressWatch(
+            configuration, ike, tell=self._tell, counts=counts, flows_written=self._flows.written
+        )
         self._guards = NetworkGuards(
             keyring.name,
             kernel,
@@ -196,6 +200,7 @@ class Service:
             hold_address=self._addresses.hold,
             hear_gateway=self._hear_gateway,
             note_networks=self._guards.note,
+            change_flows=self._flows.submit,
             recheck_links=self._track.recheck_links,
             hear_owned=self._owned.hear,
         )
@@ -246,6 +251,7 @@ class Service:
             numbers=numbers,
             answer=self._take_answer,
             ike_daemon_seen=self._ike_daemon_seen,
+            flows_written=self._flows.written,
             report=self._log.report,
         )
         self._counters = CounterReader(
@@ -298,6 +304,7 @@ class Service:
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
             await nursery.start(self._track.run)
             nursery.start_soon(self._seeds.run)
+            nursery.start_soon(self._flows.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))
             if self._renewed:

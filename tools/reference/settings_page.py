@@ -38,6 +38,8 @@ _TABLES = {
     "kernel": "The SAs, policies and [routes](../client-routes.md) that gossipsa installs.",
     "replication": "How many copies of each client's state are kept, and on which gateways.",
     "takeover": "The timing of failover, planned moves and failback.",
+    "connections": "[Connections](../connections.md): connection tracking and NAT entries that follow their "
+    "clients.",
     "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
     "healthier gateway. There are none by default. A reload applies all of these settings.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
@@ -92,6 +94,7 @@ def _defaults() -> dict[type, object]:
         loaded.xfrm,
         loaded.log,
         loaded.address_means,
+        loaded.connections,
         loaded.track,
         ClientSettings(),
     )

@@ -8,7 +8,7 @@ from typing import Protocol
 from gossipsa.backends.addresses.command import CommandBackend
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
 from gossipsa.backends.addresses.lan import LanBackend
-from gossipsa.backends.addresses.linked import LinkedLan
+from gossipsa.backends.addresses.linked import LinkedAddresses, LinkedLan
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.identifiers import Epoch, IpAddress
@@ -41,18 +41,20 @@ def open_means(
     Args:
         protocol, table: the routing protocol number and routing table for gossipsa's routes.
     """
+    backend: AddressBackend
     match settings.by:
         case "route":
-            return RouteBackend(host, interface=settings.interface, protocol=protocol, table=table)
+            backend = RouteBackend(host, interface=settings.interface, protocol=protocol, table=table)
         case "command":
-            return CommandBackend(
+            backend = CommandBackend(
                 host,
                 interface=settings.interface,
                 command=settings.command,
                 timeout_s=settings.command_timeout_s,
                 attempts=settings.command_attempts,
             )
-        case _ if settings.linked:
-            return LinkedLan(host, interface=settings.interface, links=settings.linked)
+        case _ if settings.companions:
+            return LinkedLan(host, interface=settings.interface, links=settings.companions)
         case _:
             return LanBackend(host, interface=settings.interface)
+    return LinkedAddresses(backend, backend, settings.nat) if settings.nat else backend

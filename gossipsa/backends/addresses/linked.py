@@ -3,12 +3,15 @@
 A gateway with an outside and an inside LAN needs a floating address on each: clients connect to the first,
 and the inner router sends their traffic to the second. Two service addresses could end up on different
 gateways. So only the outer one is elected, and the host that holds it also holds its linked addresses.
+NAT addresses follow their service address in the same way.
 """
 
 from __future__ import annotations
 
 import logging
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -17,32 +20,34 @@ from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
+if TYPE_CHECKING:
+    from gossipsa.backends.addresses.backend import AddressBackend
+
 logger = logging.getLogger(__name__)
 
 
-class LinkedLan:
-    """Implements `AddressBackend` for service addresses on a LAN that have linked addresses.
+class LinkedAddresses:
+    """Implements `AddressBackend` for service addresses that have linked addresses.
 
     A linked address is added after its service address and removed before it. A daemon that is killed
     halfway therefore never leaves one behind on its own.
 
     Args:
-        interface: for the service addresses. A linked address goes on the interface of its subnet.
+        service, linked: the backends that move each kind of address.
         links: the linked addresses of each service address.
     """
 
-    announced_after_s = LanBackend.announced_after_s
-
     def __init__(
-        self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
+        self, service: AddressBackend, linked: AddressBackend, links: Mapping[IpAddress, Sequence[IpAddress]]
     ) -> None:
-        self._service = LanBackend(host, interface=interface)
-        self._linked = LanBackend(host, interface="")
+        self.announced_after_s = service.announced_after_s
+        self._service = service
+        self._linked = linked
         self._links = links
-        self._changing = trio.Lock()
+        self._changing: defaultdict[IpAddress, trio.Lock] = defaultdict(trio.Lock)
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
-        async with self._changing:
+        async with self._changing[address]:
             was_here = await self._service.there((address,))
             await self._service.take(address, epoch)
             try:
@@ -55,7 +60,7 @@ class LinkedLan:
                 raise
 
     async def leave(self, address: IpAddress) -> None:
-        async with self._changing:
+        async with self._changing[address]:
             await self._remove(address)
 
     async def announce(self, address: IpAddress) -> None:
@@ -65,11 +70,14 @@ class LinkedLan:
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         """Return the service addresses that the host has, and restore their missing linked addresses."""
-        async with self._changing:
-            found = await self._service.there(candidates)
-            for placed in found:
-                await self._restore(placed)
-            return found
+        found = await self._service.there(candidates)
+        for placed in found:
+            if placed.address in self._links:
+                async with self._changing[placed.address]:
+                    # The service address may have left meanwhile.
+                    if await self._service.there((placed.address,)):
+                        await self._restore(placed)
+        return found
 
     async def _restore(self, placed: PlacedAddress) -> None:
         wanted = self._links.get(placed.address, ())
@@ -85,3 +93,18 @@ class LinkedLan:
         for linked in self._links.get(address, ()):
             await self._linked.leave(linked)
         await self._service.leave(address)
+
+
+class LinkedLan(LinkedAddresses):
+    """Linked addresses on LANs.
+
+    Args:
+        interface: for the service addresses. A linked address goes on the interface of its subnet.
+    """
+
+    announced_after_s = LanBackend.announced_after_s
+
+    def __init__(
+        self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
+    ) -> None:
+        super().__init__(LanBackend(host, interface=interface), LanBackend(host, interface=""), links)

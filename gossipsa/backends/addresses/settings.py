@@ -42,6 +42,10 @@ class AddressBackendSettings:
     linked: Mapping[IpAddress, tuple[IpAddress, ...]] = field(default_factory=dict, hash=False)
     """For each service address, addresses on other LANs that move with it, as in a keepalived sync group.
     Needs `by = "lan"`. Example: `{ "192.0.2.100" = ["10.0.0.100"] }`."""
+    nat: Mapping[IpAddress, tuple[IpAddress, ...]] = field(default_factory=dict, hash=False)
+    """For each service address, the addresses to which your NAT rules translate its clients. They move with
+    the service address, by the same method, so that translated connections survive a failover. Example: `{
+    "192.0.2.100" = ["192.0.2.110"] }`."""
 
     def __post_init__(self) -> None:
         if self.by not in KINDS:
@@ -60,32 +64,45 @@ class AddressBackendSettings:
             )
         if self.linked and self.by != "lan":
             raise SettingError("linked", f'linked addresses need by = "lan", not by = "{self.by}"')
+        linked = {address for each in self.linked.values() for address in each}
+        if both := [address for each in self.nat.values() for address in each if address in linked]:
+            raise SettingError("nat", f"{both[0]} is in `linked` too, which already allows NAT; remove it")
         check_range("command_timeout_s", self.command_timeout_s, 0.1, 600.0)
         check_range("command_attempts", self.command_attempts, 1, 20)
 
+    @property
+    def companions(self) -> dict[IpAddress, tuple[IpAddress, ...]]:
+        """For each service address, all addresses that move with it: linked ones and NAT addresses."""
+        return {
+            each: (*self.linked.get(each, ()), *self.nat.get(each, ()))
+            for each in {**self.linked, **self.nat}
+        }
 
-def take_linked(table: ConfigTable, service: AddressSettings) -> dict[IpAddress, tuple[IpAddress, ...]]:
-    """Read `linked` from the table `[addresses]`. Raises ConfigurationError."""
-    values = table.take("linked", dict, {})
-    entries = ConfigTable(values, file=table.file, path=f"{table.path}.linked")
+
+def take_linked(
+    table: ConfigTable, service: AddressSettings, *, key: str = "linked"
+) -> dict[IpAddress, tuple[IpAddress, ...]]:
+    """Read `linked` or `nat` from the table `[addresses]`. Raises ConfigurationError."""
+    values = table.take(key, dict, {})
+    entries = ConfigTable(values, file=table.file, path=f"{table.path}.{key}")
     links: dict[IpAddress, tuple[IpAddress, ...]] = {}
     seen: set[IpAddress] = set()
-    for key in values:
+    for name in values:
         try:
-            address = ip_address(key)
+            address = ip_address(name)
         except ValueError:
             raise entries.error(
-                key, 'is not an IP address; quote the key, as in "192.0.2.100" = ["10.0.0.100"]'
+                name, 'is not an IP address; quote the key, as in "192.0.2.100" = ["10.0.0.100"]'
             ) from None
         if not service.can_hold(address):
-            raise entries.error(key, "is not a service address; add it to `own` or `takes`")
-        links[address] = entries.take_addresses(key, ())
+            raise entries.error(name, "is not a service address; add it to `own` or `takes`")
+        links[address] = entries.take_addresses(name, ())
         for linked in links[address]:
             if service.can_hold(linked):
                 raise entries.error(
-                    key, f"{linked} is itself a service address; remove it from `own` and `takes`"
+                    name, f"{linked} is itself a service address; remove it from `own` and `takes`"
                 )
             if linked in seen:
-                raise entries.error(key, f"{linked} is linked twice; it can follow only one service address")
+                raise entries.error(name, f"{linked} is linked twice; it can follow only one service address")
             seen.add(linked)
     return links

@@ -266,7 +266,7 @@ def _own_addresses(editor: _Editor, survey: HostSurvey, options: SetupOptions) -
     # A wider network in `takes` may contain the gateways' own addresses as well.
     floating = {each[0] for each in (*service.takes, *options.standby_for) if each.num_addresses == 1}
     floating.update(service.own, options.service_addresses, (linked for _, linked in options.linked))
-    floating.update(address for each in planned.address_means.linked.values() for address in each)
+    floating.update(address for each in planned.address_means.companions.values() for address in each)
     if survey.keepalived.is_in_use:
         floating.update(each.address for each in survey.keepalived.addresses)
     for key, endpoint in (("listen", planned.listen), ("advertise", planned.gateway.mesh_endpoint)):

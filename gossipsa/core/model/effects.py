@@ -9,6 +9,7 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
@@ -289,6 +290,24 @@ class KeepAddresses(Effect, frozen=True):
     addresses: tuple[IpAddress, ...]
 
 
+class WriteFlows(Effect, frozen=True):
+    """Create entries in the kernel, replacing any that conflict. Never answered.
+
+    The driver finishes this before it unblocks the client, and before it takes `address`.
+    """
+
+    client: ClientId
+    flows: tuple[Flow, ...]
+    address: IpAddress | None = None
+    """The service address that is about to be taken, if the entries use it or one of its NAT addresses."""
+
+
+class DeleteFlows(Effect, frozen=True):
+    """Delete the entries of a client that another gateway serves. Never answered."""
+
+    flows: tuple[Flow, ...]
+
+
 class AddressEffect(Effect, frozen=True):
     """Base of the effects on service addresses."""
 
@@ -357,6 +376,6 @@ class Report(Effect, frozen=True):
 
 
 OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
-    {AttachmentChanged, NoteClientNetworks, OwnedClientChanged, RecheckLinks}
+    {AttachmentChanged, DeleteFlows, NoteClientNetworks, OwnedClientChanged, RecheckLinks, WriteFlows}
 )
 """Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

@@ -6,6 +6,7 @@ import msgspec
 
 from gossipsa.core.model import address_messages as addresses
 from gossipsa.core.model import failover_messages as takeover
+from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model.effects import Effect, Report
@@ -48,6 +49,8 @@ StateMessage = (
     | tickets.GiveTicketKey
     | tickets.TellOfFound
     | tickets.AcknowledgeFound
+    | flows.UpdateFlows
+    | flows.AcknowledgeFlows
 )
 """The messages about clients and service addresses. They are sent over TCP."""
 

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends.conntrack.sysctls import read_sysctl
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
@@ -16,6 +17,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
+from gossipsa.daemon.doctor.connection_checks import check_tracking_events
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
@@ -81,6 +83,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
+    if configuration.xfrm is not None and configuration.connections.replicate:
+        survey.add(check_tracking_events(read_sysctl("events")))
     survey.add(check_frr(configuration))
     service = configuration.gateway.addresses
     digest = GatewayDigest(
@@ -94,6 +98,11 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             str(address): tuple(sorted(map(str, linked)))
             for address, linked in configuration.address_means.linked.items()
         },
+        nat={
+            str(address): tuple(sorted(map(str, nat)))
+            for address, nat in configuration.address_means.nat.items()
+        },
+        replicates_connections=configuration.xfrm is not None and configuration.connections.replicate,
         accepts_first_release=accepts_first_release,
     )
     return Examination(

@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.daemon.doctor.connection_checks import check_connections, compare_nat
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
@@ -124,9 +125,11 @@ def diagnose_mesh(
     survey.add(_unexamined(reports))
     is_complete = not (reports.silent or reports.older or reports.not_asked)
     survey.add(compare(digests, own=name, is_complete=is_complete))
+    survey.add(compare_nat(digests, own=name))
     survey.add(check_paths(reports.events))
     if firewall is not None:
         survey.add(check_firewall(firewall[0], digests, own=name))
+        survey.add(check_connections(firewall[0], digests, own=name, older=reports.older))
         survey.add([_firewall_gap(firewall[1])])
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:
         reason = f"the rules of {named(with_charon)} were not listed"

@@ -1,0 +1,1 @@
+"""Linux's connection tracking table: its netlink messages, its sockets and its settings."""
