@@ -35,6 +35,11 @@ _QUEUED_MAX = 1_000_000
 """The limit on entries that wait to be written or deleted."""
 
 
+def replicates_connections(configuration: Configuration) -> bool:
+    """Return True if the setting is on, and clients' packets pass the host's kernel."""
+    return configuration.connections.replicate and configuration.xfrm is not None
+
+
 class FlowKeeper:
     """Follows the kernel's table once connection tracking is loaded, and performs the effects on flows.
 
@@ -50,7 +55,7 @@ class FlowKeeper:
         report: Callable[[Report], None],
     ) -> None:
         self._settings = configuration.connections
-        self._is_enabled = self._settings.replicate and configuration.xfrm is not None
+        self._is_enabled = replicates_connections(configuration)
         self._nat_addresses = configuration.address_means.companions
         self._tell = tell
         self._report = report

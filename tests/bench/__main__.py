@@ -15,6 +15,7 @@ charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
 takeover: very many clients of a dead gateway, against the same cryptography in one loop.
+connections: replicating and writing connection tracking entries. Needs root and nftables.
 sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
@@ -40,6 +41,7 @@ from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
 from sim.speed import speed_table
 from tests.bench import beside_charon, failover, move_or_connect
 from tests.bench.compiled import compiled_table
+from tests.bench.connections import connections_table
 from tests.bench.mesh import beside_serf
 from tests.bench.mesh.plan import QUICK, Plan
 from tests.bench.mesh.table import mesh_table
@@ -133,6 +135,10 @@ def _takeover(options: argparse.Namespace) -> Iterator[Table]:
     yield takeover_table(takeover.measure(options.clients, options.takers, options.results.resolve()))
 
 
+def _connections(options: argparse.Namespace) -> Iterator[Table]:
+    yield connections_table()
+
+
 def _simulator(options: argparse.Namespace) -> Iterator[Table]:
     yield speed_table(SPEED_SIZES_FULL if options.full else SPEED_SIZES)
 
@@ -153,6 +159,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "mesh": _mesh,
     "state": _state,
     "takeover": _takeover,
+    "connections": _connections,
     "sim": _simulator,
     "simmesh": _simulated_mesh,
     "compiled": _compiled,

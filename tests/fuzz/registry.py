@@ -6,6 +6,7 @@ from functools import cache
 
 from tests.fuzz import (
     client_targets,
+    conntrack_targets,
     daemon_targets,
     enrolment_targets,
     guard_targets,
@@ -33,6 +34,7 @@ def all_targets() -> dict[str, Target]:
         guard_targets,
         track_targets,
         neighbour_targets,
+        conntrack_targets,
         client_targets,
         ticket_targets,
     ):

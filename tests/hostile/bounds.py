@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core import history
 from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
+from gossipsa.core.flows.table import FLOWS_MAX
 from gossipsa.core.replication.drops import DROPS_MAX
 from gossipsa.core.replication.lane_ledger import _RETIRED_KEYS_MAX
 from gossipsa.core.replication.recovery_requester import RETURNED_MAX
@@ -52,6 +53,10 @@ BOUNDS = {
     "Adoption.unasked": RETURNED_MAX,
     "Adoption.present": RETURNED_MAX,
     "Attempt.ranges": CHILDREN_MAX,
+    "FlowTable.clients": PARTS_MAX,
+    "FlowReplication.to_sweep": PARTS_MAX,
+    "FlowInstalls.written": PARTS_MAX,
+    "FlowInstalls.departed": FLOWS_MAX,
     "History.events": history.EVENTS_MAX,
     "History.clients": history.CLIENTS_MAX,
 }

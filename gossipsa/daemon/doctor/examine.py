@@ -29,6 +29,7 @@ from gossipsa.daemon.doctor.remedies import RUN_INIT
 from gossipsa.daemon.doctor.route_checks import INSTALL_ROUTES, check_site_routes
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
 from gossipsa.daemon.doctor.swanctl_checks import check_configured_children
+from gossipsa.daemon.flow_keeper import replicates_connections
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
 from gossipsa.examination import (
     OF_GATEWAY,
@@ -83,7 +84,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
-    if configuration.xfrm is not None and configuration.connections.replicate:
+    if replicates_connections(configuration):
         survey.add(check_tracking_events(read_sysctl("events")))
     survey.add(check_frr(configuration))
     service = configuration.gateway.addresses
@@ -102,7 +103,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             str(address): tuple(sorted(map(str, nat)))
             for address, nat in configuration.address_means.nat.items()
         },
-        replicates_connections=configuration.xfrm is not None and configuration.connections.replicate,
+        replicates_connections=replicates_connections(configuration),
         accepts_first_release=accepts_first_release,
     )
     return Examination(
