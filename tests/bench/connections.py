@@ -98,7 +98,7 @@ async def _measure_owner() -> dict[str, float]:
             with socket.socket(type=socket.SOCK_DGRAM) as probe:
                 probe.bind((sources[0], 0))
                 probe.sendto(b"", ("127.0.0.1", 9))
-            if not await comes_true(partial(_is_replicated, owner, sources[0]), timeout_s=30):
+            if not await comes_true(partial(_is_replicated, owner, sources[0]), 30):
                 raise BenchError("the replicas got no connections")
             idle = await _cpu_share(owner, partial(time.sleep, _LOAD_S / 2))
             began_s = time.monotonic()
@@ -127,7 +127,9 @@ def _connect(sources: Sequence[str], seconds: int) -> None:
         for number in range(RATE * seconds):
             time.sleep(max(0, began_s + number / RATE - time.monotonic()))
             source = (sources[number % len(sources)], 0)
-            opened.append((socket.create_connection(server.getsockname(), source_address=source), server.accept()[0]))
+            opened.append(
+                (socket.create_connection(server.getsockname(), source_address=source), server.accept()[0])
+            )
             if len(opened) > _OPEN_AT_ONCE:
                 for end in opened.popleft():
                     end.close()
@@ -138,7 +140,12 @@ def _connect(sources: Sequence[str], seconds: int) -> None:
 
 async def _measure_writing() -> dict[str, float]:
     flows = [
-        flow(f"10.99.{n // 12_500}.{n // 50 % 250 + 1}", "198.51.100.1", 40_000 + n % 50, snat=("192.0.2.1", 1_024 + n))
+        flow(
+            f"10.99.{n // 12_500}.{n // 50 % 250 + 1}",
+            "198.51.100.1",
+            40_000 + n % 50,
+            snat=("192.0.2.1", 1_024 + n),
+        )
         for n in range(ENTRIES)
     ]
     best = {"gossipsa": float("inf"), "plain": float("inf")}

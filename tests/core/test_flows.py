@@ -82,7 +82,10 @@ def test_a_large_client_is_sent_in_bounded_messages_one_at_a_time() -> None:
 
 def _site(*networks: str) -> Any:
     state = long_state()
-    selectors = tuple(TrafficSelector(start=each[0], end=each[-1]) for each in map(ip_network, networks))
+    selectors = tuple(
+        TrafficSelector(protocol=0, from_port=0, to_port=65_535, start=each[0], end=each[-1])
+        for each in map(ip_network, networks)
+    )
     child = msgspec.structs.replace(state.children[0], remote_selectors=selectors)
     return msgspec.structs.replace(state, children=(child,))
 
@@ -142,9 +145,12 @@ class WithFlows:
         events = [event]
         if isinstance(event, Started):
             events.append(FlowsEnabled(per_client_max=_LIMIT, nat_addresses={}))
-        if isinstance(event, ClientChanged) and event.state.ike_sa.virtual_addresses and not self._known:
+        if isinstance(event, ClientChanged) and event.state.children and not self._known:
             self._known.add(event.client)
-            source, local = event.state.ike_sa.virtual_addresses[0], event.state.ike_sa.local.address
+            source, local = (
+                event.state.children[0].remote_selectors[0].start,
+                event.state.ike_sa.local.address,
+            )
             flows = (flow(source, _SERVER, 1), flow(source, _SERVER, 2, snat=(local, 2)))
             self.kernel.update(flows)
             events.append(FlowsChanged(flows=flows))
@@ -196,19 +202,16 @@ def _run(schedule: str, earlier: dict[str, type[EarlierCore]] | None = None) -> 
 def test_entries_are_written_before_a_client_is_activated_and_only_its_owner_keeps_them(
     schedule: str, entries: int
 ) -> None:
-    instances = _run(schedule)
-    assert {count for each in instances for count in each.at_activation} == {entries}
-    for each in {each.inspection.name: each for each in instances}.values():
-        assert len(each.kernel) == entries * len(each.inspection.owned_records()) or each is instances[0]
-    if "drain" in schedule:
-        # The flow that is translated to the gateway's own address was never replicated.
-        assert len(instances[0].kernel) == 1 + len(instances[0].inspection.owned_records())
+    standbys = [each for each in _run(schedule) if each.inspection.name != "g1"]
+    assert {count for each in standbys for count in each.at_activation} == {entries}
+    for each in {each.inspection.name: each for each in standbys}.values():
+        assert len(each.kernel) == entries * len(each.inspection.owned_records())
 
 
 def test_translated_entries_are_written_before_their_address_is_taken() -> None:
     instances = _run("g3 c1; 0 service lan; 500 crash g1 +9000")
-    standby = next(each for each in instances[1:3] if each.at_activation)
-    assert 1 in standby.at_address
+    standby = next(each for each in instances if each.inspection.name != "g1" and each.at_activation)
+    assert standby.at_address[:2] == [0, 1], "its own address at the start, and then that of g1"
 
 
 @pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
@@ -276,5 +279,5 @@ def test_flows_pass_to_a_client_that_reauthenticates_and_end_with_the_last(mesh:
     assert owner.count(successor) == replica.count(successor) == (1, 0)
     feed(ClientDeleted(successor))
     cluster.run_for(3 * _S)
-    assert [each.core._clients.flows.clients() for each in (owner, replica)] == [[], []]
+    assert [each.core._clients.flows.get(successor) for each in (owner, replica)] == [None, None]
     assert len(owner.kernel) == 2

@@ -63,6 +63,8 @@ OBJECTS: dict[type, str] = {
     FoundClient: "Explained client",
     status.CopyStatus: "Copy",
     status.AttachmentStatus: "Attachment",
+    status.TrackedConnections: "Tracked connections",
+    status.TrackedConnection: "Tracked connection",
     PastEvent: "History entry",
     AddressStatus: "Service address",
     status.Rehearsal: "Rehearsal",

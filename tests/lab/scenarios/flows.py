@@ -15,7 +15,7 @@ from tests.lab.laboratory import Laboratory
 from tests.lab.traffic.sessions import Session
 from tests.lab.waiting import wait_until
 
-NAT_ADDRESSES = {4: "10.0.9.201", 6: "2001:db8:9::201"}
+NAT_ADDRESSES = {4: "10.0.10.101", 6: "2001:db8:10::101"}
 _TIMEOUT_S = 20.0
 _A = topology.GATEWAY["a"]
 _run = topology.in_namespace
@@ -189,7 +189,7 @@ def _entries(name: str) -> list[str]:
 
 
 def _move_server_outside() -> None:
-    """Have gateways reach the server through the router, like a server on the internet."""
+    """Have gateways reach the server through the router, and give their LAN a subnet for NAT addresses."""
     topology.change_server(
         [
             f"link add wan type veth peer name to-server netns {topology.ROUTER}",
@@ -199,6 +199,8 @@ def _move_server_outside() -> None:
         ]
     )
     commands = (
+        "address add 10.0.10.1/24 dev lan",
+        "address add 2001:db8:10::1/64 dev lan nodad",
         "link set to-server up",
         "address add 10.0.8.1/24 dev to-server",
         "address add 2001:db8:8::1/64 dev to-server nodad",
@@ -206,11 +208,12 @@ def _move_server_outside() -> None:
         f"route add {topology.SERVER_ADDRESS_6} via 2001:db8:8::2",
     )
     _run(topology.ROUTER, ["sh", "-ec", "\n".join(f"ip {each}" for each in commands)])
-    networks = topology.SERVICE_NETWORKS
     topology.change_server(
-        [f"route add {networks[4]} via 10.0.8.1", f"route add {networks[6]} via 2001:db8:8::1"]
+        [f"route add {NAT_ADDRESSES[4]} via 10.0.8.1", f"route add {NAT_ADDRESSES[6]} via 2001:db8:8::1"]
     )
-    for gateway in topology.GATEWAYS:
+    for number, gateway in enumerate(topology.GATEWAYS, start=11):
+        _run(gateway.name, ["ip", "address", "add", f"10.0.10.{number}/24", "dev", gateway.wan])
+        _run(gateway.name, ["ip", "address", "add", f"2001:db8:10::{number}/64", "dev", gateway.wan, "nodad"])
         _route_to_server(gateway.name)
 
 
