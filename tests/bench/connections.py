@@ -34,7 +34,7 @@ from gossipsa.backends.conntrack.table import ConntrackTable
 from gossipsa.core.model.flows import Flow
 from gossipsa.daemon import flow_keeper
 from gossipsa.identifiers import Endpoint
-from tests.bench.takeover.measure import BenchError, cpu_s
+from tests.bench.takeover.measure import BenchError, _know_each_other, cpu_s
 from tests.flow_samples import flow
 
 RATE = 1_000
@@ -44,6 +44,8 @@ _LOAD_S = 20
 _OPEN_AT_ONCE = 400
 """Each connection stays open for 0.4 s, so that its start and its end are both replicated."""
 _ROUNDS = 3
+_IP_BIND_ADDRESS_NO_PORT = 24
+"""Without it, the search for a free port limits the rate."""
 _MODULE = "tests.bench.connections"
 _SET_UP = """ip link set lo up
 nft 'table ip t { chain c { type nat hook postrouting priority 100; ct state invalid; }; }'
@@ -76,7 +78,9 @@ def _in_namespace(what: str) -> dict[str, float]:
     command = ["unshare", "--net", "sh", "-ec", _SET_UP, "sh", sys.executable, "-m", _MODULE, what]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise BenchError(f"the benchmark of connections needs root and nftables: {done.stderr[-2000:]}")
+        raise BenchError(
+            f"the benchmark of connections, which needs root and nftables, failed: {done.stderr[-2000:]}"
+        )
     figures: dict[str, float] = json.loads(done.stdout)
     return figures
 
@@ -90,6 +94,8 @@ async def _measure_owner() -> dict[str, float]:
                 invent_client(index=index, client=outside, gateway=owner.files.ike, draw=os.urandom)
                 for index in range(_CLIENTS)
             ]
+            if not await comes_true(partial(_know_each_other, gateways), 60):
+                raise BenchError("the gateways do not see each other")
             await owner.offer(clients)
             sources = [str(state.ike_sa.virtual_addresses[0]) for _, state in clients]
             routes = "".join(f"route add local {source} dev lo\n" for source in sources)
@@ -126,10 +132,11 @@ def _connect(sources: Sequence[str], seconds: int) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         for number in range(RATE * seconds):
             time.sleep(max(0, began_s + number / RATE - time.monotonic()))
-            source = (sources[number % len(sources)], 0)
-            opened.append(
-                (socket.create_connection(server.getsockname(), source_address=source), server.accept()[0])
-            )
+            client = socket.socket()
+            client.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
+            client.bind((sources[number % len(sources)], 0))
+            client.connect(server.getsockname())
+            opened.append((client, server.accept()[0]))
             if len(opened) > _OPEN_AT_ONCE:
                 for end in opened.popleft():
                     end.close()

@@ -135,7 +135,8 @@ class WithFlows:
         self._addresses = arguments["settings"].addresses
         self.kernel: set[Flow] = set()
         self.at_activation: list[int] = []
-        self.at_address: list[int] = []
+        self.taken_with_entries: list[bool] = []
+        self._written_for: set[object] = set()
         self._known: set[ClientId] = set()
 
     def __getattr__(self, name: str) -> Any:
@@ -158,12 +159,15 @@ class WithFlows:
         for effect in effects:
             if isinstance(effect, WriteFlows):
                 self._known.add(effect.client)
+                self._written_for.add(effect.address)
                 self.kernel.update(effect.flows)
             elif isinstance(effect, DeleteFlows):
                 self.kernel.difference_update(effect.flows)
         kinds = set(map(type, effects))
         self.at_activation += [len(self.kernel)] * (ActivateClient in kinds)
-        self.at_address += [len(self.kernel)] * (TakeAddress in kinds)
+        self.taken_with_entries += [
+            each.address in self._written_for for each in effects if isinstance(each, TakeAddress)
+        ]
         return tuple(each for each in effects if not isinstance(each, WriteFlows | DeleteFlows))
 
     def count(self, client: ClientId) -> tuple[int, int]:
@@ -211,7 +215,8 @@ def test_entries_are_written_before_a_client_is_activated_and_only_its_owner_kee
 def test_translated_entries_are_written_before_their_address_is_taken() -> None:
     instances = _run("g3 c1; 0 service lan; 500 crash g1 +9000")
     standby = next(each for each in instances if each.inspection.name != "g1" and each.at_activation)
-    assert standby.at_address[:2] == [0, 1], "its own address at the start, and then that of g1"
+    assert standby.taken_with_entries
+    assert all(standby.taken_with_entries)
 
 
 @pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])

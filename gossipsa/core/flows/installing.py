@@ -59,7 +59,7 @@ class FlowInstalls:
             match effect:
                 case TakeAddress(address=address):
                     for client in self._copies_at(address, self._table.clients()):
-                        self._write(client, filter(is_translated, self._flows_of(client)), address=address)
+                        self._write(client, filter(is_translated, self._flows_of(client)))
                 case LeaveAddress(address=address):
                     for client in self._copies_at(address, self._written):
                         self._depart(client, now_ns)
@@ -97,7 +97,7 @@ class FlowInstalls:
     def _copies_at(self, address: IpAddress, clients: Iterable[ClientId]) -> list[ClientId]:
         return [each for each in clients if (kept := self._store.peek(each)) and kept.address == address]
 
-    def _write(self, client: ClientId, flows: Iterable[Flow], *, address: IpAddress | None = None) -> None:
+    def _write(self, client: ClientId, flows: Iterable[Flow]) -> None:
         written = self._written.setdefault(client, {})
         if (departed := self._departed.pop(client, None)) is not None:
             # The client is back early. Of the entries that it left here, the current ones are replaced.
@@ -107,6 +107,8 @@ class FlowInstalls:
         new = {flow.original: flow for flow in flows if written.get(flow.original) != flow}
         if new:
             written.update(new)
+            kept = self._store.peek(client)
+            address = kept.address if kept is not None and any(map(is_translated, new.values())) else None
             self._outbox.do(WriteFlows(client=client, flows=tuple(new.values()), address=address))
         elif self._table.get(client) is None:
             del self._written[client]

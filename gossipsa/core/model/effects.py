@@ -299,7 +299,7 @@ class WriteFlows(Effect, frozen=True):
     client: ClientId
     flows: tuple[Flow, ...]
     address: IpAddress | None = None
-    """The service address that is about to be taken, if the entries use it or one of its NAT addresses."""
+    """The client's service address, if an entry uses it or one of its NAT addresses."""
 
 
 class DeleteFlows(Effect, frozen=True):
