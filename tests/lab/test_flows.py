@@ -4,6 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 from tests.lab.scenarios.flows import NAT_ADDRESSES
+from tests.lab.topology import server_address
 
 pytestmark = pytest.mark.lab
 
@@ -43,6 +44,12 @@ def test_explain_shows_the_connections_and_doctor_accepts_the_rules(found: Findi
     for text in ("Replicated connections:", "tcp", "udp", "icmpv6", f"from {NAT_ADDRESSES[4]}:"):
         assert text in found["explained"]
     assert [each for each in found["firewall_findings"] if "connections" in each["cause"]] == []
+
+
+@pytest.mark.parametrize("found", _WITH_NAT, indirect=True)
+def test_only_translated_packets_are_unencrypted(found: Findings) -> None:
+    expected = {frozenset((nat, server_address(version))) for version, nat in NAT_ADDRESSES.items()}
+    assert {frozenset(line.split()[2:5:2]) for line in found["clear_text"]} == expected
 
 
 @pytest.mark.long

@@ -8,9 +8,9 @@ from contextlib import ExitStack
 
 import trio
 
+from gossipsa.backends.conntrack.event_socket import EventSocket
 from gossipsa.backends.conntrack.messages import (
     CT_DELETE,
-    EVENT_GROUPS,
     NETLINK_NETFILTER,
     decode_flow,
     encode_creation,
@@ -20,7 +20,7 @@ from gossipsa.backends.conntrack.messages import (
 )
 from gossipsa.backends.conntrack.sysctls import read_sysctl
 from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.core.model.flow_inputs import FlowsChanged
 from gossipsa.core.model.flows import (
     ICMP,
@@ -37,8 +37,6 @@ from gossipsa.errors import KernelError
 FLOWS_AT_ONCE = 256
 """Entries handled between two checkpoints: a few milliseconds of work."""
 _EVENTS_AT_ONCE = 1_024
-_EVENT_BUFFER_BYTES = 16 << 20
-"""Room for about 25,000 events."""
 _TIMEOUT_S = 5.0
 _TIMEOUT_SYSCTLS = {
     (TCP, TCP_ESTABLISHED): "tcp_timeout_established",
@@ -64,11 +62,7 @@ class ConntrackTable:
 
     def __init__(self) -> None:
         with ExitStack() as opened:
-            self._events = opened.enter_context(
-                NetlinkSocket(
-                    NETLINK_NETFILTER, receive_buffer_bytes=_EVENT_BUFFER_BYTES, groups=EVENT_GROUPS
-                )
-            )
+            self._events = opened.enter_context(EventSocket())
             self._requests = opened.enter_context(RequestSocket(NETLINK_NETFILTER, timeout_s=_TIMEOUT_S))
             self._sockets = opened.pop_all()
         self._timeouts_s: dict[tuple[int, int], int] = {}

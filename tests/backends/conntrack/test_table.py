@@ -16,11 +16,14 @@ import trio.testing
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.backends.addresses.settings import AddressBackendSettings
+from gossipsa.backends.conntrack.event_socket import EventSocket
+from gossipsa.backends.conntrack.messages import decode_flow
 from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.conntrack.table import ConntrackTable
+from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.core.model.effects import WriteFlows
 from gossipsa.core.model.flow_inputs import FlowsChanged
-from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, UDP
+from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP
 from gossipsa.daemon.flow_keeper import FlowKeeper
 from gossipsa.identifiers import BootId, ClientId, Epoch
 from tests.flow_samples import flow
@@ -89,6 +92,20 @@ async def test_inside_a_real_connection_is_reported_while_it_is_open(table):
             assert int.from_bytes(opened.original[-2:]) == server.getsockname()[1]
         changes, _ = await table.changes()
     assert (changes.flows, [each.original for each in changes.ended]) == ((), [opened.original])
+
+
+@inside
+async def test_inside_the_kernel_filters_the_events_of_a_handshake():
+    with (
+        EventSocket() as events,
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()),
+    ):
+        event = bytes(await events.receive())
+        assert decode_flow(event, HEADER.size, len(event)).tcp_state == TCP_ESTABLISHED
+        assert events.receive_nowait() is None
+    with closing(ConntrackTable()) as table:
+        await table.delete(await table.listed())
 
 
 @inside

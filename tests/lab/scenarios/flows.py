@@ -80,6 +80,8 @@ def _through_nat(results: Path, set_up_firewall: Callable[..., None]) -> dict[st
         doctor = json.loads(lab.nodes[holder()].command("doctor", "--json", timeout_s=60).stdout)
         return {
             **watch.findings(),
+            # Translated packets cross the router unencrypted, on their way to the server.
+            "leaks_on_purpose": True,
             "explained": explained,
             "firewall_findings": [each for each in doctor["findings"] if each["check"] == "firewall"],
             "left_on_drained": _entries("a") if holder() != "a" else [],

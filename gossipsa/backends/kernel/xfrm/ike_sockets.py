@@ -306,7 +306,7 @@ def open_raw_socket(family: int, protocol: int, program: Sequence[Instruction]) 
             return None
         raise _to_error(error, "CAP_NET_RAW") from error
     try:
-        _attach_filter(raw, program)
+        attach_filter(raw, program)
         # Discard datagrams that arrived before the filter was attached.
         _drain(raw)
         if family == socket.AF_INET:
@@ -330,7 +330,8 @@ def _to_error(error: OSError, capability: str) -> KernelError:
     )
 
 
-def _attach_filter(raw: socket.socket, program: Sequence[Instruction]) -> None:
+def attach_filter(raw: socket.socket, program: Sequence[Instruction]) -> None:
+    """Attach a classic BPF program to a socket. Raises OSError."""
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *line) for line in program))
     # sock_fprog: u16 length, padding, pointer.
     raw.setsockopt(
