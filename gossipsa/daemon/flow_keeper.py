@@ -11,6 +11,7 @@ import trio
 from trio.lowlevel import ParkingLot
 
 from gossipsa.backends.conntrack.sysctls import is_tracking_loaded
+from gossipsa.backends.kernel.backend import ClientRoute, Kernel
 from gossipsa.core.model.effects import DeleteFlows, Report, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled
 from gossipsa.core.model.inputs import Input
@@ -31,6 +32,7 @@ _LISTING_PAUSE_PER_S = 100
 _LOAD_CHECK_S = 2.0
 _RETRY_S = 60.0
 _TOLD_AT_ONCE = 512
+_GUARDED_AT_ONCE = 64
 _QUEUED_MAX = 1_000_000
 """The limit on entries that wait to be written or deleted."""
 
@@ -44,12 +46,14 @@ class FlowKeeper:
     """Follows the kernel's table once connection tracking is loaded, and performs the effects on flows.
 
     Args:
+        kernel: installs the guards against cleartext traffic.
         tell: passes an input to the core; may block.
     """
 
     def __init__(
         self,
         configuration: Configuration,
+        kernel: Kernel,
         *,
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
@@ -57,6 +61,7 @@ class FlowKeeper:
         self._settings = configuration.connections
         self._is_enabled = replicates_connections(configuration)
         self._nat_addresses = configuration.address_means.companions
+        self._kernel = kernel
         self._tell = tell
         self._report = report
         self._is_open = False
@@ -121,18 +126,36 @@ class FlowKeeper:
         while True:
             while not self._queue:
                 await self._changed.park()
-            effect = self._queue.popleft()
-            if isinstance(effect, DeleteFlows):
-                await table.delete(effect.flows)
-            elif failures := await table.write(effect.flows):
-                cause = failures[0].to_error("cannot create a connection tracking entry")
-                self._report_unwritten(effect.client, len(failures), str(cause))
-            self._queued -= len(effect.flows)
-            for subject in _waiting_for(effect):
-                self._unwritten[subject] -= 1
-                if not self._unwritten[subject]:
-                    del self._unwritten[subject]
-                    self._changed.unpark_all()
+            batch = [self._queue.popleft() for _ in range(min(_GUARDED_AT_ONCE, len(self._queue)))]
+            unguarded = await self._guard([each for each in batch if isinstance(each, WriteFlows)])
+            for effect in batch:
+                if isinstance(effect, DeleteFlows):
+                    await table.delete(effect.flows)
+                elif effect.client in unguarded:
+                    self._report_unwritten(effect.client, len(effect.flows), unguarded[effect.client])
+                elif failures := await table.write(effect.flows):
+                    cause = failures[0].to_error("cannot create a connection tracking entry")
+                    self._report_unwritten(effect.client, len(failures), str(cause))
+                self._finish(effect)
+
+    async def _guard(self, effects: list[WriteFlows]) -> dict[ClientId, str]:
+        """Keep packets that the entries let in from leaving unencrypted. Return the errors by client."""
+        clients = [effect.client for effect in effects for _ in effect.networks]
+        routes = [
+            ClientRoute(destination=network, towards=network.network_address)
+            for effect in effects
+            for network in effect.networks
+        ]
+        answers = await self._kernel.guard_departing(routes) if routes else ()
+        return {client: str(error) for client, error in zip(clients, answers, strict=True) if error}
+
+    def _finish(self, effect: WriteFlows | DeleteFlows) -> None:
+        self._queued -= len(effect.flows)
+        for subject in _waiting_for(effect):
+            self._unwritten[subject] -= 1
+            if not self._unwritten[subject]:
+                del self._unwritten[subject]
+                self._changed.unpark_all()
 
     async def _follow(self, table: ConntrackTable) -> None:
         """Report events and listings in one task, so that a listing never overtakes a newer event."""

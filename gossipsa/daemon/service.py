@@ -159,7 +159,7 @@ class Service:
             port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=counts
         )
         resources.callback(self._prober.close)
-        self._flows = FlowKeeper(configuration, tell=self._tell, report=log.report)
+        self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
         self._addresses = AddressWatch(
             configuration, ike, tell=self._tell, counts=counts, flows_written=self._flows.written
         )

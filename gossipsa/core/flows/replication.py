@@ -132,18 +132,17 @@ class FlowReplication:
                 if delivery.has_answered and update.flows:
                     self._losses.add(Loss.UNDELIVERED, update.client, len(update.flows))
         self._losses.report(now_ns=now_ns)
-        self._installs.delete_departed(now_ns=now_ns)
+        self._installs.delete_unused(now_ns=now_ns)
         self._to_sweep = self._to_sweep or self.table.clients()
         for _ in range(min(_SWEPT_AT_ONCE, len(self._to_sweep))):
             client = self._to_sweep.pop()
             if client not in self._replicator and client not in self._store:
-                self._forget(client, now_ns)
+                self._forget(client)
 
-    def _forget(self, client: ClientId, now_ns: int) -> None:
+    def _forget(self, client: ClientId) -> None:
         known = self.table.open(client)
         # A client that reauthenticates keeps its addresses and connections, but gets a new ID.
         inherited = tuple(known.flows.values()) if known.epoch is None else ()
-        self._installs.forget(client, now_ns=now_ns)
         self.table.forget(client)
         for delivery in self._deliveries.values():
             delivery.forget(client)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from gossipsa.core.model.flows import Flow, addresses_of
 from gossipsa.core.replication.client_networks import networks_behind
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
 
 
@@ -43,6 +44,14 @@ class FlowScope:
             and (called == responder or called in self._nat)
             and (self._has(initiator) or self._has(responder))
         )
+
+    def networks(self) -> tuple[IpNetwork, ...]:
+        """Return the client's virtual IPs and the networks behind it."""
+        behind = (
+            (IPv4Network if size == 4 else IPv6Network)((prefix << host_bits, 8 * size - host_bits))
+            for (size, host_bits), prefix in self._networks
+        )
+        return (*map(ip_network, self._virtual), *behind)
 
     def _has(self, packed: bytes) -> bool:
         return packed in self._virtual or any(

@@ -7,7 +7,7 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.flows.scope import FlowScope
+from gossipsa.core.flows.scope import FlowScope, is_translated
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, UDP, Flow, addresses_of
 from gossipsa.identifiers import ClientId, Endpoint, Epoch
 from gossipsa.status import TrackedConnection, TrackedConnections
@@ -25,6 +25,8 @@ class ClientFlows(msgspec.Struct, gc=False):
     """By original tuple. Only `FlowTable` changes it."""
     left_out: set[bytes] = set()
     """On the owner: the original tuples of flows that are not replicated, up to the limit for a client."""
+    uses_nat: bool = False
+    """True once one of the flows has had a translated address."""
     epoch: Epoch | None = None
     """On a replica: the epoch of the owner's last complete copy."""
     scope: FlowScope | None = None
@@ -67,6 +69,7 @@ class FlowTable:
                 return False
             self._count += 1
         known.flows[flow.original] = flow
+        known.uses_nat = known.uses_nat or is_translated(flow)
         return True
 
     def remove(self, known: ClientFlows, original: bytes) -> bool:

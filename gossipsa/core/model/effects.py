@@ -11,7 +11,7 @@ import msgspec
 
 from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 
@@ -293,11 +293,15 @@ class KeepAddresses(Effect, frozen=True):
 class WriteFlows(Effect, frozen=True):
     """Create entries in the kernel, replacing any that conflict. Never answered.
 
-    The driver finishes this before it unblocks the client, and before it takes `address`.
+    An entry lets packets for the client in before its policies exist, so the driver first keeps `networks`
+    off the default route, for five minutes or until the client is served here.
+    It finishes this effect before it unblocks the client, and before it takes `address`.
     """
 
     client: ClientId
     flows: tuple[Flow, ...]
+    networks: tuple[IpNetwork, ...]
+    """The client's virtual IPs and the networks behind it."""
     address: IpAddress | None = None
     """The client's service address, if an entry uses it or one of its NAT addresses."""
 

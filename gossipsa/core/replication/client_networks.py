@@ -16,18 +16,18 @@ def networks_behind(state: ClientState | None) -> tuple[Network, ...]:
     """Return a client's remote traffic selectors, except for its virtual IPs.
 
     Two kinds of selector are left out, because they also cover traffic that is not the client's: all
-    addresses (a route-based tunnel), and the client's outer address, which a NAT may share among clients.
+    addresses (a route-based tunnel), and any that contain the client's outer address.
     """
     if state is None:
         return ()
-    hosts = (*state.ike_sa.virtual_addresses, state.ike_sa.remote.address)
+    outer, virtual = state.ike_sa.remote.address, state.ike_sa.virtual_addresses
     found: dict[Network, None] = {}
     for child in state.children:
         for selector in child.remote_selectors:
-            if selector.start == selector.end and selector.start in hosts:
+            if selector.start == selector.end and selector.start in virtual:
                 continue
             for network in selector.to_networks():
-                if network.prefixlen:
+                if network.prefixlen and outer not in network:
                     host_bits = network.max_prefixlen - network.prefixlen
                     shape = (network.max_prefixlen // 8, host_bits)
                     found[shape, int(network.network_address) >> host_bits] = None

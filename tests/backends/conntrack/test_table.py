@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 from contextlib import closing
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from types import SimpleNamespace
 
 import pytest
@@ -20,6 +20,7 @@ from gossipsa.backends.conntrack.event_socket import EventSocket
 from gossipsa.backends.conntrack.messages import decode_flow
 from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.conntrack.table import ConntrackTable
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.core.model.effects import WriteFlows
 from gossipsa.core.model.flow_inputs import FlowsChanged
@@ -109,20 +110,36 @@ async def test_inside_the_kernel_filters_the_events_of_a_handshake():
 
 
 @inside
-async def test_inside_a_client_waits_until_its_entries_are_written(table, nursery):
+async def test_inside_an_address_waits_until_entries_are_guarded_and_written(table, nursery):
+    for command in (
+        "link add wan type veth peer name far",
+        "link set wan up",
+        "link set far up",
+        "route add default dev wan",
+    ):
+        await trio.run_process(["ip", *command.split()])
     configuration = SimpleNamespace(
         connections=ConnectionSettings(), xfrm=object(), address_means=AddressBackendSettings()
     )
     told, inputs = trio.open_memory_channel(1_000)
-    keeper = FlowKeeper(configuration, tell=told.send, report=pytest.fail)
-    nursery.start_soon(keeper.run)
-    await inputs.receive()
-    await trio.testing.wait_all_tasks_blocked()
-    client, address = ClientId(bytes(16)), ip_address("192.0.2.1")
-    flows = tuple(flow(*_ADDRESSES[4][:2], port) for port in range(1, 2_000))
-    keeper.submit(WriteFlows(client=client, flows=flows, address=address))
-    await keeper.written([address])
-    assert set(await table.listed()) == set(flows)
+    source, server, *_ = _ADDRESSES[4]
+    flows = tuple(flow(source, server, port) for port in range(1, 2_000))
+    address = ip_address("192.0.2.1")
+    async with open_xfrm_kernel(XfrmSettings()) as kernel:
+        keeper = FlowKeeper(configuration, kernel, tell=told.send, report=pytest.fail)
+        nursery.start_soon(keeper.run)
+        await inputs.receive()
+        await trio.testing.wait_all_tasks_blocked()
+        keeper.submit(
+            WriteFlows(
+                client=ClientId(bytes(16)), flows=flows, networks=(ip_network(source),), address=address
+            )
+        )
+        await keeper.written([address])
+        assert set(await table.listed()) == set(flows)
+        for destination, device in ((source, b"gossipsa-guard"), (server, b"wan")):
+            route = await trio.run_process(["ip", "route", "get", destination], capture_stdout=True)
+            assert b"dev " + device in route.stdout
 
 
 @inside
