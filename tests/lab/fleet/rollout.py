@@ -18,6 +18,7 @@ from tests.lab.acceptance.clients import SERVER_ID, LabClient, User
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.drill import BYTECODE, FINDINGS_FILE
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, _gateway
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
@@ -110,6 +111,8 @@ class Rollout:
 
     def _write_project(self, fleet: list[Gateway]) -> None:
         """Copy the example, and add only how to reach the hosts."""
+        # Ansible needs POSIX semaphores.
+        shell("mkdir -p /dev/shm; mount -t tmpfs shm /dev/shm")
         shutil.copytree(REPOSITORY / "examples/ansible", self._project)
         self._program.write_text(
             f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m gossipsa "$@"\n'
