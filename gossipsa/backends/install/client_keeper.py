@@ -114,8 +114,10 @@ class ClientKeeper:
 
     async def keep_addresses(self, effect: KeepAddresses) -> None:
         """Keep the IKE daemon's pools from leasing these addresses. The core repeats the request."""
+        # After a failback, the pools do not know the virtual IP of a client that is not imported yet.
+        addresses = dict.fromkeys((*effect.addresses, *self._installer.kernel_only.virtual_addresses()))
         try:
-            await self._backends.ike.keep_addresses(effect.addresses)
+            await self._backends.ike.keep_addresses(tuple(addresses))
         except IkeDaemonError as error:
             self._report(Report(event="addresses-not-kept", detail=str(error)))
 

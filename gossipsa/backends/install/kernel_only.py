@@ -17,7 +17,7 @@ from gossipsa.backends.install.client_parts import Sas, block_of, sa_ids
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId, SetNumbers
 from gossipsa.backends.kernel.data_paths import DataPaths, NewDataPath, NotInstalledError, own_sas
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
@@ -77,6 +77,10 @@ class KernelOnlyClients:
     def first_due(self, count: int) -> list[ClientId]:
         """Return the served clients that have waited longest for their import."""
         return list(islice(self._active, count))
+
+    def virtual_addresses(self) -> list[IpAddress]:
+        """Return the virtual IPs of all these clients."""
+        return [address for each in self._clients.values() for address in each.state.ike_sa.virtual_addresses]
 
     async def install(self, paths: Mapping[ClientId, NewDataPath]) -> tuple[list[ClientId], Reasons]:
         """Install the blocked clients that do not need the IKE daemon. Return them, and their failures."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends.install.client_parts import sa_ids
@@ -13,6 +14,7 @@ from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix
+from gossipsa.core.model.effects import KeepAddresses
 from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientNotImported
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -126,3 +128,19 @@ async def test_client_is_given_up_after_repeated_failures() -> None:
     assert [type(answer) for each in answers for answer in each] == [ClientNotImported]
     assert answers[-1]
     assert not await bench.kernel.sas_of(sa_ids(state))
+
+
+async def test_virtual_ip_is_reserved_until_the_import(monkeypatch: pytest.MonkeyPatch) -> None:
+    bench, _, client, state = await _carried()
+    kept: list[Sequence[object]] = []
+
+    async def keep(addresses: Sequence[object]) -> None:
+        kept.append(addresses)
+
+    monkeypatch.setattr(bench.ike, "keep_addresses", keep, raising=False)
+    await bench.keeper.keep_addresses(KeepAddresses(addresses=()))
+    await bench.keeper.deferred.import_clients([ImportDeferred(client=client)])
+    await bench.keeper.keep_addresses(KeepAddresses(addresses=()))
+
+    assert kept[0]
+    assert kept == [state.ike_sa.virtual_addresses, ()]
