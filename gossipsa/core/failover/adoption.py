@@ -229,7 +229,6 @@ class Adoption(FailoverComponent):
         self._release(absent)
         for record in filter(self._coordinator.takeovers.is_stranded, absent):
             # The previous instance may have died while it imported the client into the IKE daemon.
-            # mark: stranded-client-taken-back
             self._coordinator.takeovers.stand_by(record, now_ns=now_ns)
         self._own_clients.counters_read(tuple(counters), now_ns=now_ns)
         if not self._present:
