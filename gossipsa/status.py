@@ -162,6 +162,50 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why the client is unprotected, as `REASON: details`; empty if it is protected."""
 
 
+class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one failover drill: a synthetic client from an owner's pool, served by one standby."""
+
+    owner: str
+    """The gateway whose clients the synthetic client stands for."""
+    standby: str
+    """The gateway that served it; empty if the owner ran no drills."""
+    pool: str = ""
+    """The owner's pool; empty if the result is about no pool in particular."""
+    address: str = ""
+    """The synthetic client's virtual IP."""
+    targets: tuple[str, ...] = ()
+    """The targets that it sent packets to."""
+    outcome: str = "not-checked"
+    """`works`, `failed` or `not-checked`."""
+    step: str = ""
+    """Where a packet was lost: `install`, `tunnel`, `routing`, `reverse-path`, `forward`, `nat`, `network`,
+    `target`, `return-route`, `forward-reply` or `mtu`. Empty if none was lost."""
+    target: str = ""
+    """The first target whose packet was lost."""
+    cause: str = ""
+    """What was observed, or why the drill could not run. The wording may change between versions."""
+    remedy: str = ""
+    """The likely fix."""
+    notes: tuple[str, ...] = ()
+    """What a drill that works did not cover."""
+    age_s: float | None = 0.0
+    """How many seconds ago the drill ended; None if none has run."""
+
+    @property
+    def verdict(self) -> str:
+        """The outcome and the step, in words."""
+        return f"failed at {self.step}" if self.outcome == "failed" else self.outcome.replace("-", " ")
+
+
+class Verification(msgspec.Struct, frozen=True, kw_only=True):
+    """The results of `gossipsa verify`."""
+
+    works: bool
+    """True if every drill ran and passed."""
+    results: tuple[DrillResult, ...]
+    """The drills, by owner and standby."""
+
+
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """A prediction of what would happen to a gateway's clients if it failed now."""
 
@@ -180,6 +224,8 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: str = ""
     """Why no client of the gateway can fail over, including clients that gossipsa does not see; empty if
     there is no such reason."""
+    drills: tuple[DrillResult, ...] = ()
+    """The gateway's latest drills, as in its status. Only `gossipsa rehearse` fills this in."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -274,6 +320,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The address and port at which other gateways reach this gateway. Empty before version 0.3.0."""
     tracked: tuple[TrackStatus, ...] = ()
     """The checks of `[track]`."""
+    drills: tuple[DrillResult, ...] = ()
+    """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
 
     @property
     def owned(self) -> int:

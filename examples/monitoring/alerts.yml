@@ -99,6 +99,24 @@ groups:
           summary: "{{ $labels.instance }} sees gateways down: {{ $value }}"
           description: "`gossipsa status` names them. A gateway that never returns is forgotten after 24 hours by default."
 
+      - alert: GossipsaDrillFailed
+        expr: gossipsa_health_condition{condition="drill-failed"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          condition: drill-failed
+          summary: "A standby of {{ $labels.instance }} did not carry test traffic"
+          description: "Clients would lose their traffic in a failover. `gossipsa verify` names the step and the fix."
+
+      - alert: GossipsaNotVerified
+        expr: gossipsa_health_condition{condition="not-verified"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          condition: not-verified
+          summary: "A standby of {{ $labels.instance }} has no recent drill"
+          description: "It is unknown whether a failover would work. `gossipsa verify` says why."
+
       - alert: GossipsaTrackFailed
         expr: gossipsa_track_failed == 1
         for: 1m

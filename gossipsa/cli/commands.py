@@ -50,6 +50,7 @@ _GROUPS = {
     ),
     "Test failover and do maintenance": (
         ("rehearse", "rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("verify", "verify:add_verify", "Send test traffic through every standby."),
         ("drain", "draining:add_drain", "Move all clients to other gateways."),
         ("undrain", "draining:add_undrain", "Put a drained gateway back into service."),
         ("addresses", "addresses:add_addresses", "List, move and pin service addresses (floating IPs)."),

@@ -10,6 +10,7 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import heading
+from gossipsa.cli.verify import drill_table
 from gossipsa.daemon.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.examine import examine
@@ -150,9 +151,13 @@ def render(diagnosis: Diagnosis) -> Iterator[str]:
     if gaps := [gap for gap in diagnosis.not_checked if not affects_health(gap)]:
         yield heading("Checks that did not run, or ran only in part")
         yield from _render_gaps(gaps)
+    if diagnosis.drills:
+        yield heading("Latest failover drills")
+        yield from drill_table(diagnosis.drills, with_age=True)
     if diagnosis.not_tested:
         yield heading("doctor sends no test traffic, so verify yourself")
         yield from (f"- {each}" for each in diagnosis.not_tested)
+        yield "`gossipsa verify` tests firewalls, NAT and client routes with traffic."
 
 
 def _render_gaps(gaps: Iterable[NotChecked]) -> Iterator[str]:

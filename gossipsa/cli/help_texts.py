@@ -241,6 +241,15 @@ HELP = {
         ("Predict a failure of another gateway", "sudo gossipsa rehearse gw2"),
         ("Move one client to its standby and back", "sudo gossipsa rehearse --for-real alice@example.org"),
     ),
+    "verify": _help(
+        "Each standby serves a synthetic client, with a reserved address from the owner's pool, through its "
+        "kernel SAs, firewall, NAT and announced route. Real clients are not affected. For a packet that is "
+        "lost, the command names the step and the likely fix.",
+        "The exit status is 0 only if every drill ran and passed. Only the results for the targets in "
+        "`[verify]` are kept for `status`, `doctor` and the metrics.",
+        ("Test with the configured targets", "sudo gossipsa verify"),
+        ("Test with a ping and a TCP port", "sudo gossipsa verify 10.0.8.80 10.0.8.53:53"),
+    ),
     "drain": _help(
         "Clients stay connected while they move. The gateway takes over no clients until you run `gossipsa "
         "undrain`, even after a reboot. charon still accepts new connections, so first take the gateway out "

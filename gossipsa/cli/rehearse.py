@@ -8,6 +8,7 @@ import msgspec
 
 from gossipsa.cli.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.text_table import print_table, warning
+from gossipsa.cli.verify import render
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import Rehearsal
@@ -78,6 +79,10 @@ def _rehearse(options: argparse.Namespace) -> None:
         rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
         print_table(("UNPROTECTED", "REASON"), rows, right="UNPROTECTED")
         print(f"\nRun `gossipsa clients --cannot-be-moved` on {name} to list the unprotected clients.")
+    if rehearsal.drills:
+        print("", *render(rehearsal.drills, with_age=True), sep="\n")
+    elif rehearsal.carried:
+        print("\nThis is a prediction. `gossipsa verify` tests the standbys with traffic.")
 
 
 def why_left(reason: str) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from gossipsa.cli.advice import date
 from gossipsa.cli.text_table import heading, table
+from gossipsa.cli.verify import drill_table
 from gossipsa.core.swim.outputs import Way
 from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.daemon.health.terminal_view import render_health
@@ -33,6 +34,9 @@ def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | 
     yield from render_health(health or assess(status))
     yield heading("This gateway")
     yield from _this_gateway(status)
+    if status.drills:
+        yield heading("Failover drills")
+        yield from drill_table(status.drills, with_age=True)
     if status.tracked:
         yield heading("Tracked checks")
         checks = [(each.name, each.state, each.problem or _EMPTY) for each in status.tracked]

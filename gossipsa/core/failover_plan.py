@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
@@ -12,8 +12,8 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
-from gossipsa.status import CopyStatus, Rehearsal
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpNetwork
+from gossipsa.status import CopyStatus, DrillResult, Rehearsal
 
 NO_COPY = "no-copy"
 """A reason in addition to `IneligibleReason`: no standby has a usable copy."""
@@ -42,6 +42,8 @@ class FailoverPlan:
         self._mesh = mesh
         self._replicator = replicator
         self._store = store
+        self.failed_drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]] = ()
+        """Each with the networks of its pool, or with none if it stands for all clients."""
 
     def taker(self, owned: OwnedRecord) -> GatewayName | None:
         """The first live standby, in takeover order, that has checked its copy and accepts the client."""
@@ -61,9 +63,17 @@ class FailoverPlan:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
-        if self.taker(owned) is not None:
-            return ""
+        if (standby := self.taker(owned)) is not None:
+            return self._failed_drill(owned, standby)
         return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
+
+    def _failed_drill(self, owned: OwnedRecord, standby: GatewayName) -> str:
+        for drill, networks in self.failed_drills:
+            addresses = owned.record.virtual_addresses
+            is_in_pool = not networks or any(each in network for each in addresses for network in networks)
+            if drill.standby == standby and is_in_pool:
+                return IneligibleReason.DRILL_FAILED.because(drill.cause)
+        return ""
 
     def copies(self, owned: OwnedRecord) -> tuple[CopyStatus, ...]:
         """Return the status of each copy of an own client, with the reason if it is unusable."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
@@ -24,12 +24,13 @@ from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tracking import Tracker
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import (
     AttachmentStatus,
     ClientExplanation,
     ClientStatus,
+    DrillResult,
     GatewayStatus,
     Happening,
     IdentityStatus,
@@ -52,6 +53,7 @@ _FOUND_BY_OWNER = tuple(
         IneligibleReason.UNKNOWN_ADDRESS,
         IneligibleReason.BEHIND_NAT,
         IneligibleReason.NOT_CHECKED,
+        IneligibleReason.DRILL_FAILED,
     )
 )
 
@@ -137,6 +139,17 @@ class Inspection:
     def serves_clients(self, name: GatewayName) -> bool:
         """Return False for a member without an IKE daemon, such as an observer."""
         return bool(self._mesh.ike_addresses(name))
+
+    def standby(self, name: GatewayName) -> tuple[GatewayInstance, tuple[IpAddress, ...]] | None:
+        """Return a gateway's instance and public IKE addresses; None if it never takes clients over."""
+        instance, metadata = self._mesh.holder(name), self._mesh.metadata(name)
+        if instance is None or metadata is None or not (metadata.capacity and metadata.ike_addresses):
+            return None
+        return instance, metadata.ike_addresses
+
+    def keep_failed_drills(self, drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]]) -> None:
+        """Report clients as unprotected whose standby failed a drill for the networks of their pool."""
+        self._plan.failed_drills = drills
 
     def note(self, report: Report, *, now_ns: int) -> None:
         """Record an event in the history."""

@@ -11,7 +11,7 @@ import errno
 import os
 import socket
 import stat
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -86,6 +86,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The name of an attachment."""
     value: bytes | None = None
     """The value of an attachment, as base64."""
+    targets: tuple[str, ...] = ()
+    """Addresses, or addresses with a TCP port, instead of each gateway's `[verify] targets`."""
 
 
 _QUESTIONS = frozenset(
@@ -120,6 +122,8 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """Handles queries to the whole mesh; None if unsupported."""
     applications: Applications | None = None
     """Handles `watch` and attachments; None if unsupported."""
+    verify: Callable[[Sequence[str], str | None], Awaitable[object]] | None = None
+    """Takes targets and an owner, and runs the drills. Raises GossipsaError."""
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
@@ -189,6 +193,8 @@ class AdminRequests:
                 await self._actions.address(request.address or "", request.action or "", request.to or "")
             case "drain" if request.until_restart and self._actions.drain_until_restart is not None:
                 await self._actions.drain_until_restart()
+            case "verify" if self._actions.verify is not None:
+                return await self._actions.verify(request.targets, request.about)
             case "drain" | "undrain":
                 forgetful = await self._actions.drain(request.op == "drain")
                 if forgetful:

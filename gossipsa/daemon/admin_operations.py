@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from gossipsa.daemon.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.examination import Examination
-from gossipsa.status import GatewayStatus, Rehearsal, Unserved
+from gossipsa.status import GatewayStatus, Rehearsal, Unserved, Verification
 
 
 class Operation(NamedTuple):
@@ -63,6 +63,11 @@ OPERATIONS = {
         "Predicts the failover of the gateway named in `about`, or of this gateway.",
         ("about", "alone"),
         Rehearsal,
+    ),
+    "verify": Operation(
+        "Runs the failover drills of the gateway named in `about`, or of all gateways.",
+        ("targets", "about"),
+        Verification,
     ),
     "move": Operation("Starts a planned move of one client to its first standby.", ("client",)),
     "call-back": Operation(

@@ -15,6 +15,7 @@ from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, 
 from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings, take_track
+from gossipsa.backends.verify.settings import VerifySettings, take_verify
 from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.settings import (
@@ -50,6 +51,7 @@ _HIGHEST_PORT = 65_535
 _DEFAULT_MEANS = AddressBackendSettings()
 _DEFAULT_CONNECTIONS = ConnectionSettings()
 _NO_TRACKING = TrackSettings()
+_NO_DRILLS = VerifySettings()
 _TABLES = (
     "gateway",
     "mesh",
@@ -60,6 +62,7 @@ _TABLES = (
     "connections",
     "takeover",
     "track",
+    "verify",
     "swim",
     "admin",
     "metrics",
@@ -148,6 +151,8 @@ class Configuration:
     """The checks whose failure drains this gateway."""
     connections: ConnectionSettings = _DEFAULT_CONNECTIONS
     """Whether and how connection tracking entries follow their clients."""
+    verify: VerifySettings = _NO_DRILLS
+    """The failover drills of this gateway's clients."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
@@ -253,6 +258,7 @@ def load_configuration(file: Path) -> Configuration:
     log = _take_log(top.take_table("log"))
     connections = top.take_table("connections").take_settings(ConnectionSettings())
     track = take_track(top.take_table("track"))
+    verify = take_verify(top.take_table("verify"))
     top.end()
     return Configuration(
         file=file,
@@ -276,6 +282,7 @@ def load_configuration(file: Path) -> Configuration:
         seed_names=seed_names,
         track=track,
         connections=connections,
+        verify=verify,
     )
 
 

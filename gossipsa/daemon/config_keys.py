@@ -12,6 +12,7 @@ from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings
+from gossipsa.backends.verify.settings import VerifySettings
 from gossipsa.core.model.settings import (
     AddressSettings,
     GatewaySettings,
@@ -67,6 +68,7 @@ KEYS: dict[str, dict[str, Source]] = {
     "connections": fields_as_keys(ConnectionSettings),
     "takeover": fields_as_keys(TakeoverSettings),
     "track": fields_as_keys(TrackSettings),
+    "verify": fields_as_keys(VerifySettings),
     "swim": {"profile": Source(GatewaySettings, "swim"), **fields_as_keys(SwimSettings)},
     "admin": {"socket": Source(Configuration, "admin_socket")},
     "metrics": {"listen": Source(Configuration, "metrics_listen")},

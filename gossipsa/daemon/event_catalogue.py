@@ -701,6 +701,26 @@ _PLANNED_MOVES = (
         "undrained", "info", "stopped draining", "This gateway holds copies and takes clients over again."
     ),
     EventKind(
+        "drill-passed",
+        "info",
+        "carried the test traffic of a drill",
+        "A standby carried a synthetic client of this gateway. A repeated result is not reported again.",
+    ),
+    EventKind(
+        "drill-failed",
+        "warning",
+        "lost the test traffic of a drill",
+        "A standby did not carry a synthetic client of this gateway. Real clients would lose their traffic.",
+        action="Apply the fix in the detail, and run `gossipsa verify`.",
+    ),
+    EventKind(
+        "drill-not-checked",
+        "warning",
+        "could not be tested with a drill",
+        "A drill could not run, so it is unknown whether the standby would carry this gateway's clients.",
+        action="Apply the fix in the detail, and run `gossipsa verify`.",
+    ),
+    EventKind(
         "track-failed",
         "warning",
         "has a failed check",

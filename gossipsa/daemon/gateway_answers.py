@@ -15,7 +15,15 @@ from msgspec.structs import astuple, replace
 
 from gossipsa.errors import PeerError
 from gossipsa.examination import Examination
-from gossipsa.status import ClientExplanation, GatewayStatus, Happening, Rehearsal, TakeoverAccount, Unserved
+from gossipsa.status import (
+    ClientExplanation,
+    DrillResult,
+    GatewayStatus,
+    Happening,
+    Rehearsal,
+    TakeoverAccount,
+    Unserved,
+)
 
 EVENT_NUMBER_MAX = (1 << 63) - 1
 """An event's number is sent back to its gateway in the next question."""
@@ -102,10 +110,10 @@ def _attributed(answer: msgspec.Struct, sender: str) -> msgspec.Struct:
     match answer:
         case GatewayStatus():
             rehearsal = answer.rehearsal and _attributed(answer.rehearsal, sender)
-            answer = replace(answer, name=sender, rehearsal=rehearsal)
+            answer = replace(answer, name=sender, rehearsal=rehearsal, drills=_drills(answer.drills, sender))
         case Rehearsal():
             # A gateway is only asked to rehearse its own failure.
-            answer = replace(answer, gateway=sender, by=sender)
+            answer = replace(answer, gateway=sender, by=sender, drills=_drills(answer.drills, sender))
         case Events():
             answer = replace(answer, events=_events(answer.events, sender))
         case Found():
@@ -113,6 +121,10 @@ def _attributed(answer: msgspec.Struct, sender: str) -> msgspec.Struct:
         case TakeoversAnswer():
             answer = replace(answer, takeovers=tuple(replace(each, own=sender) for each in answer.takeovers))
     return answer
+
+
+def _drills(drills: tuple[DrillResult, ...], sender: str) -> tuple[DrillResult, ...]:
+    return tuple(replace(drill, owner=sender) for drill in drills)
 
 
 def _events(events: tuple[Happening, ...], sender: str) -> tuple[Happening, ...]:

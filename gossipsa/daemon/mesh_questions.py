@@ -157,7 +157,7 @@ class MeshQuestions:
             case "doctor" if self._examine is not None:
                 return await self._examine()
             case "rehearse":
-                return await self.rehearse(GatewayName(question.subject))
+                return await self._rehearse_with_drills(GatewayName(question.subject))
             case "events":
                 events = self._inspection.events(since=question.since, most=_EVENTS_MAX, now_ns=now_ns)
                 return Events(boot=self._inspection.boot, events=events)
@@ -211,7 +211,11 @@ class MeshQuestions:
             answers, _ = await self._ask({name: question})
             if name in answers:
                 return answers[name]
-        return await self.rehearse(name)
+        return await self._rehearse_with_drills(name)
+
+    async def _rehearse_with_drills(self, gateway: GatewayName) -> Rehearsal:
+        drills = self._status().drills if gateway == self._inspection.name else ()
+        return msgspec.structs.replace(await self.rehearse(gateway), drills=drills)
 
     async def ask_mesh(
         self, topic: str, *, subject: str = "", since: Mapping[str, int] | None = None, alone: bool = False

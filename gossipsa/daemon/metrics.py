@@ -151,6 +151,19 @@ def metric_families(
             "check",
             {each.name: int(each.has_failed) for each in status.tracked},
         ),
+        _family(
+            "drill_passed",
+            "For each standby, if [verify] has targets: 1 if all its latest drills passed and are recent.",
+            "gateway",
+            {each.standby: 1 for each in status.drills}
+            | {each.standby: 0 for each in status.drills if each.outcome != "works"},
+        ),
+        _family(
+            "drill_age_seconds",
+            "Time since the latest drill with each standby.",
+            "gateway",
+            {each.standby: each.age_s for each in status.drills if each.age_s is not None},
+        ),
         _single(
             "trust_list_version",
             "Version of the trust list that this gateway uses.",

@@ -113,6 +113,7 @@ class Reloader:
             log=wanted.log,
             metrics_listen=wanted.metrics_listen,
             track=wanted.track,
+            verify=wanted.verify,
         )
 
 

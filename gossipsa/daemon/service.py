@@ -74,6 +74,7 @@ from gossipsa.daemon.takeover_progress import ProgressWatch
 from gossipsa.daemon.track_watch import TrackWatch
 from gossipsa.daemon.udp import MeshSocket, open_udp
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
+from gossipsa.daemon.verify.verifier import Verifier
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
@@ -180,6 +181,14 @@ class Service:
             tell=self._tell,
             hear=self._installer.hear,
         )
+        self._verifier = Verifier(
+            self.gateway.inspection,
+            kernel,
+            lambda: self._reloader.configuration,
+            is_busy=self._is_moving_clients,
+            tell=self._tell,
+            report=log.report,
+        )
         self._questions = MeshQuestions(
             self.gateway.inspection,
             status=self._status,
@@ -228,6 +237,7 @@ class Service:
             drain_until_restart=lambda: self._loop.inputs.send(DrainRequested(draining=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
+            verify=self._verifier.verify,
             address=self._addresses.ask,
             applications=Applications(self._owned),
         )
@@ -281,6 +291,7 @@ class Service:
                 self._state.run,
                 self._questions.run,
                 self._plugins.run,
+                self._verifier.run,
             ):
                 nursery.start_soon(part)
             nursery.start_soon(self._ike_messages.send_waiting)
@@ -334,7 +345,7 @@ class Service:
         self._examiner.note_change()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
-        if not self._guards.hear(heard):
+        if not self._guards.hear(heard) and not self._verifier.hear(heard):
             self._questions.hear(heard)
 
     def _is_moving_clients(self) -> bool:
@@ -443,6 +454,7 @@ class Service:
             findings=self._examiner.findings,
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
+            drills=self._verifier.results(),
         )
 
     async def _serve_metrics(self) -> None:

@@ -17,6 +17,7 @@ from tests.fuzz import (
     ticket_targets,
     track_targets,
     trust_targets,
+    verify_targets,
 )
 from tests.fuzz.target import Target
 
@@ -35,6 +36,7 @@ def all_targets() -> dict[str, Target]:
         track_targets,
         neighbour_targets,
         conntrack_targets,
+        verify_targets,
         client_targets,
         ticket_targets,
     ):

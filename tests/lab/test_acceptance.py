@@ -19,7 +19,7 @@ pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
 CUTS = ("first cut", "second cut")
-LONG = ("tutorial", "agent", "site")
+LONG = ("tutorial", "agent", "site", "faults")
 
 
 def _drill(deployment, system):
@@ -109,6 +109,28 @@ def test_no_two_clients_have_one_virtual_ip(found):
 def test_doctor_passes_only_once_clients_are_protected(found):
     before = {"before the restart": 1} if found["had_clients"] else {}
     assert found["doctor"] == {**before, "first cut": 0, "second cut": 0}
+
+
+@pytest.mark.parametrize(
+    ("fault", "step", "fix"),
+    [
+        ("forward rule", "forward", "allow forwarding from and to 10.99.1.0/24"),
+        ("masquerade", "nat", "masquerade 10.99.1.0/24"),
+        ("next hop", "network", "next hop self"),
+        ("route filter", "return-route", "route filter"),
+        ("reverse path", "reverse-path", "net.ipv4.conf.eth1.rp_filter=2"),
+        ("mtu", "mtu", "the same MTU"),
+    ],
+)
+def test_verify_finds_a_fault_before_the_failover(found, fault, step, fix):
+    if not found["faults"]:
+        pytest.skip("the deployment has no faults")
+    seen = found["faults"][fault]
+    faulty, sound = seen["results"]["brussels"], seen["results"]["frankfurt"]
+    assert (faulty["outcome"], faulty["step"], sound["outcome"]) == ("failed", step, "works")
+    assert fix in faulty["remedy"]
+    assert (seen["broken"]["exit"], seen["repaired"]["exit"]) == (1, 0)
+    assert found["kernel_sas"]["first cut"]["brussels"] > 2, "the repaired standby took over no client"
 
 
 def test_a_local_user_cannot_bind_the_ha_port(found):

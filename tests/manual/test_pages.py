@@ -20,7 +20,7 @@ PAGES = {page.relative_to(DOCS).with_suffix("").as_posix(): page for page in sor
 """By path below docs/, without the suffix."""
 DEPLOYED = {each.page for each in DEPLOYMENTS.values()}
 """The acceptance lab follows these."""
-ILLUSTRATED = {"service-addresses", "security", "client-routes"}
+ILLUSTRATED = {"service-addresses", "security", "client-routes", "verify"}
 """These show single commands that need charon and a real kernel, rather than a procedure."""
 
 _COMMAND = re.compile(r"^[a-z0-9]+[$#] .*\bgossipsa ", re.MULTILINE)

@@ -18,7 +18,7 @@ from gossipsa.cli.status import StatusReport
 from gossipsa.cli.trust_handover import Handover
 from gossipsa.client.report import ClientReport
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
-from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal
+from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, Verification
 
 
 class WithTime(msgspec.Struct):
@@ -204,6 +204,7 @@ OUTPUTS = {
     "addresses": Output("Prints a list, which is empty without service addresses.", list[AddressStatus]),
     "rehearse": Output(_OBJECT, Rehearsal),
     "rehearse --for-real": Output(_OBJECT, RealRehearsal),
+    "verify": Output(_OBJECT, Verification),
     "drain": Output(
         "Prints one object on one line. With `--wait`, another line follows whenever `clients` changes.",
         Progress,

@@ -57,6 +57,8 @@ OBJECTS: dict[type, str] = {
     status.GatewayStatus: "Gateway status",
     status.IdentityStatus: "Mesh identity",
     status.TrackStatus: "Tracked check",
+    status.DrillResult: "Drill result",
+    status.Verification: "Verification",
     status.MemberStatus: "Member",
     json_outputs.MemberRow: "Member row",
     status.ClientStatus: "Client",

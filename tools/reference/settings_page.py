@@ -40,6 +40,8 @@ _TABLES = {
     "takeover": "The timing of failover, planned moves and failback.",
     "connections": "[Connections](../connections.md): connection tracking and NAT entries that follow their "
     "clients.",
+    "verify": "[Failover drills](../verify.md): test traffic through each standby. No drill is scheduled "
+    "until there are targets. A reload applies all of these settings.",
     "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
     "healthier gateway. There are none by default. A reload applies all of these settings.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
@@ -96,6 +98,7 @@ def _defaults() -> dict[type, object]:
         loaded.address_means,
         loaded.connections,
         loaded.track,
+        loaded.verify,
         ClientSettings(),
     )
     return {type(part): part for part in (*parts, core, core.replication, core.takeover, core.addresses)}

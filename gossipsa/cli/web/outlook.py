@@ -18,7 +18,7 @@ from gossipsa.daemon.health.summary import Health, State, assess, not_checked_re
 from gossipsa.daemon.version import actual_release
 from gossipsa.examination import named
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus, Unserved, UnservedClient
+from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient
 
 Level = Literal["well", "warning", "problem"]
 
@@ -86,6 +86,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """The service addresses."""
     health: Health | None = None
     """The health summary from which `level`, `title` and `lines` are derived."""
+    drills: tuple[DrillResult, ...] = ()
+    """The latest failover drills of all gateways."""
 
 
 def look_out(
@@ -124,6 +126,7 @@ def look_out(
         gateways=tuple(_gateways(statuses, health)),
         addresses=_addresses(statuses),
         health=health,
+        drills=tuple(drill for status in statuses for drill in status.drills),
     )
 
 

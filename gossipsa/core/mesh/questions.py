@@ -1,7 +1,7 @@
 """Operators' queries to other gateways. The core only relays them; the drivers ask and answer.
 
-Queries change nothing, except `give-back`, which returns a client to its previous owner. Answers never
-contain key material.
+Queries change nothing, except `give-back`, which returns a client to its previous owner, and `verify`,
+which runs a drill. Answers never contain key material.
 """
 
 from __future__ import annotations
@@ -12,11 +12,12 @@ from msgspec import Meta
 
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
-from gossipsa.identifiers import U64, GatewayName
+from gossipsa.identifiers import U64, GatewayName, Secret
 from gossipsa.wire.codec import Value
 
 ANSWER_BYTES_MAX = 512 << 10
 """Half of the maximum frame size."""
+_NO_BODY = Secret()
 
 
 class AskGateway(Value, frozen=True, tag=80):
@@ -35,6 +36,9 @@ class AskGateway(Value, frozen=True, tag=80):
     ID in hexadecimal. For `networks`: the name of a home gateway."""
     since: U64 = 0
     """For `events`: the number of the last event that the sender already has."""
+    body: Secret = _NO_BODY
+    """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
+    the key of a synthetic client. It and its answer are MessagePack, as in `daemon/verify/messages.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

@@ -33,6 +33,7 @@ class IneligibleReason(StrEnum):
     UNKNOWN_ADDRESS = "unknown-address"
     BEHIND_NAT = "behind-nat"
     NOT_CHECKED = "not-checked"
+    DRILL_FAILED = "drill-failed"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -92,5 +93,6 @@ _SUMMARIES = {
     ),
     IneligibleReason.BEHIND_NAT: "behind a NAT that will probably drop a standby's redirect",
     IneligibleReason.NOT_CHECKED: "whose copies no standby has checked",
+    IneligibleReason.DRILL_FAILED: "whose standby failed the last drill of `gossipsa verify`",
     IneligibleReason.OTHER: "for other reasons",
 }

@@ -27,7 +27,7 @@ from gossipsa.examination import (
     not_checked,
     problem,
 )
-from gossipsa.status import GatewayStatus, Happening
+from gossipsa.status import DrillResult, GatewayStatus, Happening
 
 _COMPARED = (
     Check.CLOCK,
@@ -65,6 +65,8 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     """What failover also depends on, and `doctor` never tests."""
     health: Health | None = None
     """The health summary of the mesh, with the findings as its reasons. The command always prints it."""
+    drills: tuple[DrillResult, ...] = ()
+    """The latest failover drills of all gateways that have `[verify] targets`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,6 +152,7 @@ def diagnose_mesh(
         compared=tuple(sorted(digests)),
         not_checked=tuple(dict.fromkeys(survey.not_checked)),
         health=assess(reports.status, others=statuses, findings=survey.findings, unchecked=unchecked),
+        drills=tuple(drill for each in (reports.status, *statuses) for drill in each.drills),
     )
 
 

@@ -49,6 +49,10 @@ class Condition(StrEnum):
     """Another check of `gossipsa doctor` found a problem."""
     TRACK_FAILED = "track-failed"
     """A check of `[track]` has failed on a gateway."""
+    DRILL_FAILED = "drill-failed"
+    """A standby did not carry the test traffic of `gossipsa verify`."""
+    NOT_VERIFIED = "not-verified"
+    """`[verify]` has targets, but a standby has no recent drill that passed or failed."""
     NOT_CHECKED = "not-checked"
     """Something that failover depends on could not be checked."""
     GATEWAY_SUSPECTED = "gateway-suspected"
@@ -95,6 +99,8 @@ _DEGRADED = frozenset(
         Condition.VIRTUAL_IP_CONFLICT,
         Condition.CHECK_PROBLEM,
         Condition.TRACK_FAILED,
+        Condition.DRILL_FAILED,
+        Condition.NOT_VERIFIED,
         Condition.NOT_CHECKED,
     }
 )

@@ -16,6 +16,7 @@ from gossipsa.daemon.health.client_reasons import (
     unserved_reasons,
 )
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity, reason
+from gossipsa.daemon.health.drill_reasons import drill_reasons
 from gossipsa.daemon.health.gateway_reasons import (
     UP_STATES,
     mesh_reasons,
@@ -45,6 +46,8 @@ _HEADLINES = {
     Condition.ADDRESS_UNPROTECTED: "service address without standby",
     Condition.VIRTUAL_IP_CONFLICT: "duplicate virtual IP",
     Condition.CHECK_PROBLEM: "failed checks",
+    Condition.DRILL_FAILED: "failed drill",
+    Condition.NOT_VERIFIED: "failover not verified",
     Condition.NOT_CHECKED: "incomplete checks",
 }
 
@@ -161,6 +164,7 @@ def status_reasons(
     for status in statuses:
         yield from own_reasons(status)
         yield from protection_reasons(status)
+        yield from drill_reasons(status)
         if status.rehearsal is not None and status.rehearsal.obstacle and status.name not in explained:
             cause = f"no client can fail over: {status.rehearsal.obstacle.partition(': ')[2]}"
             remedy = "run `gossipsa doctor` there"

@@ -2,8 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
+from tests.lab.acceptance.console import Operator
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Step, read_page
 from tests.lab.acceptance.network import Node, Port, Switch
@@ -74,6 +76,10 @@ class Deployment:
     def flows(self, clients: Mapping[str, Client], gateways: Sequence[Gateway]) -> list[Flow]:
         """Return the traffic that must survive, given the connected clients and the gateways that stay up."""
         return [Flow(f"{name} > server", name, each.address, self.server) for name, each in clients.items()]
+
+    def try_faults(self, operator: Operator) -> dict[str, Any]:
+        """Break and repair things before the first power cut. Returns what the operator saw."""
+        return {}
 
     def is_expected(self, packet: ClearPacket) -> bool:
         """Tell whether an unencrypted packet on an outside link is part of the deployment."""

@@ -22,6 +22,7 @@ from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, LabCl
 from tests.lab.acceptance.cloud import CloudVms
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.deployment import CHECK, INTERNET, Deployment
+from tests.lab.acceptance.faults import SitesWithFaults
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import OUTSIDE, shell
@@ -44,6 +45,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "tutorial": Tutorial,
     "agent": ClientAgent,
     "site": SiteToSite,
+    "faults": SitesWithFaults,
 }
 FINDINGS_FILE = "findings.json"
 BYTECODE = "bytecode"
@@ -100,6 +102,7 @@ class Drill:
         else:
             self._build_from_scratch()
         self._check()
+        self.findings["faults"] = self._deployment.try_faults(self._operator)
         self._fail_twice()
         leaks = [packet for packet in watch.stop() if not self._deployment.is_expected(packet)]
         self.findings["clear_text"] = sorted({str(packet) for packet in leaks})
@@ -211,6 +214,9 @@ class Drill:
             victim.cut_power()
             time.sleep(_AFTER_CUT_S)
         typed.result()
+        self.findings.setdefault("kernel_sas", {})[phase] = {
+            each.name: _kernel_sas(each) for each in survivors
+        }
         self.findings.setdefault("sessions_kept", {})[phase] = self._sessions() == sessions
 
     @contextmanager

@@ -105,13 +105,13 @@ def encode_rule(rule: Rule, *, present: bool) -> bytearray:
         FAMILIES[rule.source.version], 0, rule.source.prefixlen, 0, 0, 0, 0, _FR_ACT_TO_TBL, 0
     )
     if present:
-        return _encode(_RTM_NEWRULE, header, attributes, NLM_F_CREATE)
-    return _encode(_RTM_DELRULE, header, attributes)
+        return encode_request(_RTM_NEWRULE, header, attributes, NLM_F_CREATE)
+    return encode_request(_RTM_DELRULE, header, attributes)
 
 
 def encode_rule_dump(version: int) -> bytearray:
     """List the rules of an address family."""
-    return _encode(_RTM_GETRULE, _RTMSG.pack(FAMILIES[version], *bytes(8)), ())
+    return encode_request(_RTM_GETRULE, _RTMSG.pack(FAMILIES[version], *bytes(8)), ())
 
 
 def decode_rule(buffer: memoryview, start: int, end: int) -> Rule | None:
@@ -144,14 +144,14 @@ def encode_route(route: TableRoute, *, present: bool) -> bytearray:
     family = FAMILIES[destination.version]
     header = _RTMSG.pack(family, destination.prefixlen, 0, 0, 0, route.protocol, scope, _RTN_UNICAST, 0)
     if present:
-        return _encode(RTM_NEWROUTE, header, attributes, NLM_F_CREATE | NLM_F_REPLACE)
-    return _encode(RTM_DELROUTE, header, attributes)
+        return encode_request(RTM_NEWROUTE, header, attributes, NLM_F_CREATE | NLM_F_REPLACE)
+    return encode_request(RTM_DELROUTE, header, attributes)
 
 
 def encode_route_dump(version: int, *, interface: int, table: int = 0) -> bytearray:
     """List the routes into an interface; of all tables unless one is given."""
     attributes = [(_RTA_OIF, _number(interface)), *([(_RTA_TABLE, _number(table))] if table else [])]
-    return _encode(RTM_GETROUTE, _RTMSG.pack(FAMILIES[version], *bytes(8)), attributes)
+    return encode_request(RTM_GETROUTE, _RTMSG.pack(FAMILIES[version], *bytes(8)), attributes)
 
 
 def encode_route_match(address: IpAddress) -> bytearray:
@@ -159,7 +159,7 @@ def encode_route_match(address: IpAddress) -> bytearray:
     # Without the second flag IPv4 always reports the main table. IPv6 rejects that flag.
     flags = _RTM_F_FIB_MATCH | (_RTM_F_LOOKUP_TABLE if address.version == 4 else 0)
     header = _RTMSG.pack(FAMILIES[address.version], address.max_prefixlen, *bytes(6), flags)
-    return _encode(RTM_GETROUTE, header, [(_RTA_DST, address.packed)])
+    return encode_request(RTM_GETROUTE, header, [(_RTA_DST, address.packed)])
 
 
 def decode_route(buffer: memoryview, start: int, end: int) -> TableRoute:
@@ -188,12 +188,14 @@ def encode_device(name: str, kind: str, *, mtu: int, is_new: bool) -> bytearray:
     if is_new:
         attributes.append((_IFLA_LINKINFO, _pack([(_IFLA_INFO_KIND, kind.encode())])))
     header = _IFINFOMSG.pack(0, 0, 0, flags, flags)
-    return _encode(_RTM_NEWLINK, header, attributes, NLM_F_CREATE | _NLM_F_EXCL if is_new else 0)
+    return encode_request(_RTM_NEWLINK, header, attributes, NLM_F_CREATE | _NLM_F_EXCL if is_new else 0)
 
 
 def encode_link_query(name: str) -> bytearray:
     """Ask for the device with this name."""
-    return _encode(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, 0, 0, 0), [(_IFLA_IFNAME, name.encode() + b"\0")])
+    return encode_request(
+        _RTM_GETLINK, _IFINFOMSG.pack(0, 0, 0, 0, 0), [(_IFLA_IFNAME, name.encode() + b"\0")]
+    )
 
 
 def decode_link_flags(buffer: memoryview, start: int, end: int) -> int:
@@ -211,7 +213,8 @@ def _pack(attributes: Attributes) -> bytes:
     )
 
 
-def _encode(message_type: int, header: bytes, attributes: Attributes, flags: int = 0) -> bytearray:
+def encode_request(message_type: int, header: bytes, attributes: Attributes, flags: int = 0) -> bytearray:
+    """Encode any rtnetlink request."""
     body = header + _pack(attributes)
     return bytearray(HEADER.pack(HEADER.size + len(body), message_type, flags | NLM_F_REQUEST, 0, 0) + body)
 

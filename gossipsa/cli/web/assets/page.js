@@ -64,6 +64,16 @@ function showOutlook() {
   write($("last"), text ? `Last failure, ${duration(Math.max(0, serverNow() - time))} ago: ${text}.` : "");
   showMap(outlook, showActions);
   showPaths(outlook.gateways);
+  showDrills(outlook.drills);
+}
+
+function showDrills(drills) {
+  $("drills").hidden = !drills.length;
+  keepList($("drill-rows"), drills, (drill) => [drill.owner, drill.standby, drill.pool, drill.targets].join(" "),
+    () => row([[""], [""], [""], [""], [""]]),
+    (line, drill) => [drill.owner, drill.standby, drill.pool || "–",
+      drill.outcome === "failed" ? `failed at ${drill.step}` : drill.outcome.replace("-", " "),
+      drill.age_s === null ? "never run" : duration(drill.age_s)].forEach((text, index) => write(line.children[index], text)));
 }
 
 function showNoAnswer(error) {
