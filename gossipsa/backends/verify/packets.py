@@ -1,7 +1,7 @@
 """Builds the synthetic client's IP packets, and recognises them and their replies. No IO.
 
-Each packet carries a 32-bit label where NAT leaves it alone: as the first word of an echo's data, or as the
-TCP sequence number. The label is the drill's random token plus the number of the probe. The token is also the
+Each packet carries a 32-bit label in a field that NAT does not change: the first word of an echo's data, or
+the TCP sequence number. The label is the drill's random token plus the probe's number. The token is also the
 SPI of both SAs, so one socket filter finds a drill's packets inside and outside the tunnel.
 """
 
