@@ -95,12 +95,15 @@ def test_demo_runs_from_the_wheel_without_a_checkout(wheel: Path, tmp_path: Path
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (shutil.which("lintian") and shutil.which("strip")), reason="needs lintian and strip")
+@pytest.mark.skipif(
+    not all(map(shutil.which, ("lintian", "x86_64-linux-gnu-strip", "aarch64-linux-gnu-strip"))),
+    reason="needs lintian, and binutils for amd64 and arm64",
+)
 def test_debian_packages_pass_lintian(tmp_path: Path) -> None:
     build = [sys.executable, str(REPOSITORY / "packaging/debian_package.py"), "--out", str(tmp_path)]
-    subprocess.run(build, check=True)
+    subprocess.run([*build, "--system=all", "--architecture=all"], check=True)
     packages = sorted(tmp_path.glob("*.deb"))
-    assert len(packages) == 2
+    assert len(packages) == 2 * 3 * 2
     command = ["lintian", "--fail-on", "error,warning", *packages]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
