@@ -6,6 +6,7 @@ The tests build them on demand too. Building them in advance keeps the lab's ker
 from tests.lab import kernel, systems
 from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.lab.acceptance.images import gateway_image
+from tests.lab.container_images import IMAGES
 from tests.lab.run import SCENARIOS
 
 
@@ -17,7 +18,9 @@ def main() -> None:
         gateway_image(own, ike_daemon).make()
     for scenario in SCENARIOS.values():
         for root in getattr(scenario, "roots", ()):
-            root.make()
+            # CI runs no containers.
+            if root is not IMAGES:
+                root.make()
     try:
         kernel.xfrm_interface_module(own)
     except kernel.InterfacesUnavailableError as error:

@@ -26,7 +26,7 @@ _SETTLE_S = 3.0
 
 
 def aws_zones(results: Path) -> dict[str, Any]:
-    """A gateway loses power, and its Elastic IP and routes move to another subnet; then they move by plan."""
+    """A gateway loses power, and its Elastic IP and routes move to another subnet; then a switchover."""
     # Imported late: every system of the lab imports all scenarios, and only this machine has moto.
     from tests.platforms.mock_ec2 import ENVIRONMENT, PROGRAM, MockEc2, Vpc  # noqa: PLC0415
 
