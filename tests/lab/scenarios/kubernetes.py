@@ -30,6 +30,7 @@ class _PodNode(GossipsaNode):
 
     def __init__(self, gateway: topology.Gateway, pod: Pod, scratch: Path) -> None:
         self.gateway, self.log, self._pod = gateway, pod.log("gossipsa"), pod
+        self.profile = scratch / "no-profile"
         self.configuration = scratch / f"admin-{gateway.name}.toml"
         self.configuration.write_text(f'[admin]\nsocket = "{pod.volume("run")}/gossipsa/admin.sock"\n')
 
