@@ -3,15 +3,17 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
+# The demo does not wait for the development tools.
+DEMO_STAMP := $(VENV)/.installed-demo
 
 .PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench deb lint reference sim campaign fuzz model clean
 
-demo: $(STAMP)
+demo: $(DEMO_STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
 	@echo "To kill, pause and cut off gateways yourself, in a browser: make playground"
 
 # A local mesh with its web page, where you can kill, pause and isolate gateways.
-playground: $(STAMP)
+playground: $(DEMO_STAMP)
 	$(BIN)/python -m examples.playground
 
 # About a minute.
@@ -82,7 +84,11 @@ pins:
 	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
 	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } >constraints.txt
 
-$(STAMP): pyproject.toml constraints.txt
+$(DEMO_STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[demo]'
+	touch $@
+
+$(STAMP): $(DEMO_STAMP)
 	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev,demo]'
 	touch $@
