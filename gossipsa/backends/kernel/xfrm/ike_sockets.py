@@ -330,7 +330,7 @@ def _to_error(error: OSError, capability: str) -> KernelError:
     )
 
 
-def attach_filter(raw: socket.socket, program: Sequence[Instruction]) -> None:
+def attach_filter(raw: socket.socket, program: Sequence[tuple[int, int, int, int]]) -> None:
     """Attach a classic BPF program to a socket. Raises OSError."""
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *line) for line in program))
     # sock_fprog: u16 length, padding, pointer.
