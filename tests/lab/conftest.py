@@ -21,6 +21,12 @@ LAB_ENVIRONMENT_NAME = "GOSSIPSA_LAB"
 _SYSTEMS_IN_CI = {"takeover_one": ("debian12", "debian13"), "test_key_exchanges.py": ("debian13",)}
 """By scenario or file. To save time, `.ci/run` runs the rest only on the machine's own system."""
 
+SYSTEMS = [
+    pytest.param(name, marks=() if name == systems.own().name else pytest.mark.long)
+    for name in systems.chosen()
+]
+"""The parameters of a test that boots its own kernel, and that CI runs only on the machine's own system."""
+
 Findings = dict[str, Any]
 RunScenario = Callable[..., Findings]
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import systems
+from tests.lab.conftest import SYSTEMS
 from tests.lab.test_units import under_systemd
 
 CONFIGURATION = """
@@ -33,7 +33,7 @@ STATES = (
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("name", systems.chosen())
+@pytest.mark.parametrize("name", SYSTEMS)
 def test_local_user_can_neither_read_nor_inject_keys(name: str, tmp_path: Path) -> None:
     assert under_systemd("guard_check.py", CONFIGURATION, name, tmp_path) == {
         **dict.fromkeys(STATES, "0 binds, 0 sends"),
