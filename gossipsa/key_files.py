@@ -145,11 +145,11 @@ def write_private_file(file: Path, text: str) -> None:
         raise _file_error(file, "written", error) from None
 
 
-def replace_file(file: Path, data: bytes) -> None:
+def replace_file(file: Path, data: bytes, *, mode: int = 0o666) -> None:
     """Replace a file's content atomically. Raises OSError."""
     beside = file.with_name(f".{file.name}.{os.getpid()}")
     try:
-        with beside.open("wb") as opened:
+        with open(beside, "wb", opener=lambda path, flags: os.open(path, flags, mode)) as opened:
             opened.write(data)
             opened.flush()
             os.fsync(opened.fileno())

@@ -260,6 +260,27 @@ class TrackStatus(msgspec.Struct, frozen=True, kw_only=True):
         return self.state in ("failed", "recovering")
 
 
+class RadiusStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The RADIUS sessions of one gateway."""
+
+    servers: tuple[str, ...] = ()
+    """The servers in charon's configuration, the most preferred first."""
+    sessions: int = 0
+    """Clients whose accounting or Session-Timeout would continue after a move."""
+    continued: int = 0
+    """Those of `sessions` that gossipsa handles in charon's place."""
+    unknown: int = 0
+    """Clients whose accounting would not continue, because gossipsa did not observe its start."""
+    unserved: int = 0
+    """Sessions for which this gateway will send the Stop unless another gateway serves them."""
+    waiting: int = 0
+    """Accounting requests that no server has answered yet."""
+    capture_problem: str = ""
+    """Why charon's RADIUS packets cannot be observed; empty if they can."""
+    server_problem: str = ""
+    """Why the last accounting request was not answered; empty if it was."""
+
+
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one gateway."""
 
@@ -322,6 +343,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The checks of `[track]`."""
     drills: tuple[DrillResult, ...] = ()
     """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
+    radius: RadiusStatus | None = None
+    """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
 
     @property
     def owned(self) -> int:

@@ -70,6 +70,7 @@ class Clients:
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False
+        self._store = store
         self.service_addresses = parts.service_addresses
         self.protection = parts.protection
         self.flows = parts.flows.table
@@ -105,6 +106,11 @@ class Clients:
     def takeover_states(self) -> Iterator[tuple[ClientId, State]]:
         """Return every client that is being taken over, with its state."""
         return self._parts.coordinator.states()
+
+    def failed_takeovers(self) -> list[ClientId]:
+        """Return the clients whose takeover has failed at least once, and is being retried."""
+        takeovers = self._parts.cases.takeovers()
+        return [context.client for context in takeovers if context.attempt.held_until_ns is not None]
 
     def count_takeovers(self) -> Counter[State]:
         """Count the clients in each takeover state."""
@@ -148,8 +154,11 @@ class Clients:
 
     def drop_kept(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""
+        # This gateway is out of the mesh, so these drops say nothing about the clients.
+        on_drop, self._store.on_drop = self._store.on_drop, None
         self._parts.kept_records.drop_all(now_ns=now_ns)
         self._parts.tickets.resume_nobody()
+        self._store.on_drop = on_drop
 
     # Membership changes: `Membership` says what each means.
 

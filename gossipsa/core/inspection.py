@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
 from gossipsa.core.drain import Drain
+from gossipsa.core.failover.states import State
 from gossipsa.core.failover_plan import FailoverPlan
 from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort
@@ -150,6 +151,29 @@ class Inspection:
     def keep_failed_drills(self, drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]]) -> None:
         """Report clients as unprotected whose standby failed a drill for the networks of their pool."""
         self._plan.failed_drills = drills
+
+    def has_left(self, name: GatewayName) -> bool:
+        """Return True if a gateway has announced that it leaves the mesh."""
+        return self._mesh.has_left(name)
+
+    def takeover_state(self, client: ClientId) -> State | None:
+        """Return the state of a client's takeover, or None if it is not being taken over."""
+        return self._clients.takeover_state(client)
+
+    def held_copies(self) -> dict[ClientId, PackedRecord]:
+        """Return the copies of the clients whose takeover has failed at least once."""
+        held = self._clients.failed_takeovers()
+        return {client: copy for client in held if (copy := self._store.peek(client)) is not None}
+
+    def watch_orphaned_copies(self, observer: Callable[[PackedRecord], None]) -> None:
+        """Call `observer` with each copy that is dropped while the instance that owns it is not live."""
+
+        def on_drop(copy: PackedRecord) -> None:
+            owner = GatewayInstance(copy.owner, copy.epoch.boot)
+            if not self._mesh.is_live(copy.owner) or self._mesh.holder(copy.owner) != owner:
+                observer(copy)
+
+        self._store.on_drop = on_drop
 
     def note(self, report: Report, *, now_ns: int) -> None:
         """Record an event in the history."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Literal
 
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
 from gossipsa.backends.conntrack.settings import ConnectionSettings
+from gossipsa.backends.radius.settings import RadiusSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings, take_track
 from gossipsa.backends.verify.settings import VerifySettings, take_verify
@@ -52,6 +53,7 @@ _DEFAULT_MEANS = AddressBackendSettings()
 _DEFAULT_CONNECTIONS = ConnectionSettings()
 _NO_TRACKING = TrackSettings()
 _NO_DRILLS = VerifySettings()
+_DEFAULT_RADIUS = RadiusSettings()
 _TABLES = (
     "gateway",
     "mesh",
@@ -63,6 +65,7 @@ _TABLES = (
     "takeover",
     "track",
     "verify",
+    "radius",
     "swim",
     "admin",
     "metrics",
@@ -153,6 +156,8 @@ class Configuration:
     """Whether and how connection tracking entries follow their clients."""
     verify: VerifySettings = _NO_DRILLS
     """The failover drills of this gateway's clients."""
+    radius: RadiusSettings = _DEFAULT_RADIUS
+    """How RADIUS sessions continue after a move."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
@@ -259,6 +264,7 @@ def load_configuration(file: Path) -> Configuration:
     connections = top.take_table("connections").take_settings(ConnectionSettings())
     track = take_track(top.take_table("track"))
     verify = take_verify(top.take_table("verify"))
+    radius = top.take_table("radius").take_settings(_DEFAULT_RADIUS)
     top.end()
     return Configuration(
         file=file,
@@ -283,6 +289,7 @@ def load_configuration(file: Path) -> Configuration:
         track=track,
         connections=connections,
         verify=verify,
+        radius=radius,
     )
 
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
+from gossipsa.backends.radius.settings import RadiusSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings
 from gossipsa.backends.verify.settings import VerifySettings
@@ -69,6 +70,7 @@ KEYS: dict[str, dict[str, Source]] = {
     "takeover": fields_as_keys(TakeoverSettings),
     "track": fields_as_keys(TrackSettings),
     "verify": fields_as_keys(VerifySettings),
+    "radius": fields_as_keys(RadiusSettings),
     "swim": {"profile": Source(GatewaySettings, "swim"), **fields_as_keys(SwimSettings)},
     "admin": {"socket": Source(Configuration, "admin_socket")},
     "metrics": {"listen": Source(Configuration, "metrics_listen")},

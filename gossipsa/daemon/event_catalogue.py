@@ -1128,6 +1128,51 @@ _DAEMON = (
     ),
 )
 
+_RADIUS = (
+    EventKind(
+        "radius-session-expired",
+        "info",
+        "reached its Session-Timeout",
+        "A moved client has reached the Session-Timeout of its RADIUS session, and is being disconnected.",
+    ),
+    EventKind(
+        "radius-session-stopped",
+        "info",
+        "has no owner; its RADIUS session was stopped",
+        "No gateway serves the client, so this gateway sends the Stop of its RADIUS session.",
+    ),
+    EventKind(
+        "radius-session-restarted",
+        "info",
+        "got a new RADIUS session",
+        "A client was taken over after the Stop of its RADIUS session, so a new session was started.",
+    ),
+    EventKind(
+        "radius-unanswered",
+        "warning",
+        "gets no answer from its RADIUS servers",
+        "No server answered an accounting request of gossipsa. It is retried for a day, and clients stay "
+        "connected.",
+        action="Check that the server is running, and accepts this gateway as a client with this secret.",
+        is_repeated=True,
+    ),
+    EventKind(
+        "radius-request-dropped",
+        "error",
+        "gave up on a RADIUS request",
+        "An accounting request was discarded, so its session may stay open on the server.",
+        action="Repair the RADIUS server, and close its stale sessions.",
+        is_repeated=True,
+    ),
+    EventKind(
+        "radius-capture-failed",
+        "error",
+        "cannot observe RADIUS packets",
+        "gossipsa cannot learn RADIUS sessions, so accounting and Session-Timeout would not survive a move.",
+        action="Give gossipsa CAP_NET_RAW and CAP_NET_ADMIN, and allow AF_PACKET sockets, as its unit does.",
+    ),
+)
+
 GROUPS = {
     "Gateways and the mesh": _MEMBERSHIP,
     "Mesh identities and trust": _TRUST,
@@ -1137,6 +1182,7 @@ GROUPS = {
     "Planned moves": _PLANNED_MOVES,
     "Sequence numbers and rekeying": _SEQUENCE_NUMBERS,
     "Service addresses": _SERVICE_ADDRESSES,
+    "RADIUS": _RADIUS,
     "charon and the kernel": _HOST,
     "The daemon": _DAEMON,
 }

@@ -196,6 +196,7 @@ def import_parts(configuration: Configuration) -> None:
     if configuration.xfrm is None:
         parts.append("backends.kernel.memory")
     else:
+        import_module("gossipsa.daemon.radius")
         parts += (
             "backends.kernel.xfrm.kernel",
             "backends.kernel.xfrm.preload",

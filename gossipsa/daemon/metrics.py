@@ -11,7 +11,7 @@ from gossipsa.daemon.event_levels import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import State, assess
 from gossipsa.daemon.metric_texts import RENAMED, text_of
-from gossipsa.status import GatewayStatus, MemberStatus
+from gossipsa.status import GatewayStatus, MemberStatus, RadiusStatus
 
 PREFIX = "gossipsa"
 _MEMBER_STATES = ("alive", "suspect", "failed", "left")
@@ -164,6 +164,18 @@ def metric_families(
             "gateway",
             {each.standby: each.age_s for each in status.drills if each.age_s is not None},
         ),
+        _family(
+            "radius_sessions",
+            "RADIUS sessions, by state: charon or gossipsa (which of them accounts), unknown (would not "
+            "survive a move) or unserved (waiting for an owner or the Stop).",
+            "state",
+            _radius_sessions(status.radius or RadiusStatus()),
+        ),
+        _single(
+            "radius_requests_waiting",
+            "RADIUS accounting requests that no server has answered yet.",
+            (status.radius or RadiusStatus()).waiting,
+        ),
         _single(
             "trust_list_version",
             "Version of the trust list that this gateway uses.",
@@ -210,6 +222,15 @@ def _single(name: str, text: str, value: float) -> Family:
 
 def _members_by_state(members: Sequence[MemberStatus]) -> dict[str, int]:
     return {**dict.fromkeys(_MEMBER_STATES, 0), **Counter(member.state for member in members)}
+
+
+def _radius_sessions(radius: RadiusStatus) -> dict[str, int]:
+    return {
+        "charon": radius.sessions - radius.continued,
+        "gossipsa": radius.continued,
+        "unknown": radius.unknown,
+        "unserved": radius.unserved,
+    }
 
 
 def _count_flapping(members: Sequence[MemberStatus]) -> int:

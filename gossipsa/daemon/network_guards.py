@@ -118,7 +118,7 @@ class NetworkGuards:
     def hear(self, heard: HeardFromGateway) -> bool:
         """Take a message from another gateway. Returns False if it is for another module. Never blocks."""
         message = heard.message
-        if message.number != QUESTION_NUMBER:
+        if not isinstance(message, AskGateway | AnswerGateway) or message.number != QUESTION_NUMBER:
             return False
         if isinstance(message, AskGateway):
             if message.subject in self._homes:

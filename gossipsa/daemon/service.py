@@ -7,6 +7,7 @@ import random
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
+from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -22,6 +23,7 @@ from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh.questions import HeardFromGateway
+from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Report
 from gossipsa.core.model.inputs import (
@@ -82,12 +84,17 @@ from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
+if TYPE_CHECKING:
+    from gossipsa.daemon.radius import RadiusAccounting
+
 _FAREWELL_S = 0.5
 """How long to wait for other gateways to confirm that this one leaves. Some of them may be down."""
 _FINISH_S = 3.0
 """How long shutdown waits for installations and removals of clients that are in progress."""
 _IMPORTS_S = 60.0
 """How long shutdown waits for the IKE daemon to import the clients that only the kernel carries."""
+_BUSY_EFFECTS = 32
+"""With more effects waiting, a takeover is running, and routine work should yield to it."""
 _SEED_BYTES = 16
 
 
@@ -189,6 +196,7 @@ class Service:
             tell=self._tell,
             report=log.report,
         )
+        self._radius = self._build_radius(configuration)
         self._questions = MeshQuestions(
             self.gateway.inspection,
             status=self._status,
@@ -245,6 +253,28 @@ class Service:
             configuration.admin_socket, AdminRequests(actions, counts=counts, report=log.report)
         )
         resources.callback(self._admin.close)
+
+    def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
+        if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
+            return None
+        # Imported late: they load pyroute2, which the in-memory kernel does not need.
+        from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel  # noqa: PLC0415
+        from gossipsa.daemon.radius import RadiusAccounting  # noqa: PLC0415
+
+        if not isinstance(self._kernel, XfrmKernel):
+            return None
+        return RadiusAccounting(
+            configuration.radius,
+            configuration.charon,
+            directory=configuration.state_directory,
+            kernel=self._kernel,
+            ike=self._ike,
+            owned=self._owned,
+            inspection=self.gateway.inspection,
+            tell=self._tell,
+            report=self._log.report,
+            is_busy=lambda: self._installer.waiting() > _BUSY_EFFECTS,
+        )
 
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
@@ -310,6 +340,8 @@ class Service:
             nursery.start_soon(self._watch_mesh)
             nursery.start_soon(self._serve_metrics)
             nursery.start_soon(self._examiner.run)
+            if self._radius is not None:
+                nursery.start_soon(self._radius.run)
             nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
@@ -337,15 +369,22 @@ class Service:
                 await self._installer.finish_imports()
             with trio.move_on_after(_FINISH_S):
                 await self._installer.idle()
+            if self._radius is not None:
+                await self._radius.finish()
             nursery.cancel_scope.cancel()
 
     async def reload(self) -> None:
         """Apply the changes in the configuration file that need no restart, and log the outcome."""
         await self._reloader.reload()
+        if self._radius is not None:
+            self._radius.reread_settings()
         self._examiner.note_change()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
-        if not self._guards.hear(heard) and not self._verifier.hear(heard):
+        if isinstance(heard.message, SeekSessions | ReportSessions):
+            if self._radius is not None:
+                self._radius.hear(heard)
+        elif not self._guards.hear(heard) and not self._verifier.hear(heard):
             self._questions.hear(heard)
 
     def _is_moving_clients(self) -> bool:
@@ -406,6 +445,8 @@ class Service:
             case IkeDaemonStarted():
                 self._ike_daemon_seen.set()
                 self._plugins.charon_started()
+                if self._radius is not None:
+                    self._radius.charon_started(resumed=event.resumed)
                 self._examiner.note_change()
                 self._addresses.look_again()
             case CapabilitiesChanged():
@@ -455,6 +496,7 @@ class Service:
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
             drills=self._verifier.results(),
+            radius=self._radius and self._radius.status(),
         )
 
     async def _serve_metrics(self) -> None:
@@ -478,7 +520,11 @@ class Service:
         return metric_families(
             self._status(),
             events=self._log.counts,
-            driver=[*self._counts.items(), *self._more_counts().items()],
+            driver=[
+                *self._counts.items(),
+                *(self._radius.counts() if self._radius else {}).items(),
+                *self._more_counts().items(),
+            ],
             gauges={
                 "inputs_waiting": self._loop.waiting(),
                 "clients_kernel_only": self._installer.kernel_only(),

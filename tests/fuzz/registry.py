@@ -13,6 +13,7 @@ from tests.fuzz import (
     ike_targets,
     mesh_targets,
     neighbour_targets,
+    radius_targets,
     setup_targets,
     ticket_targets,
     track_targets,
@@ -37,6 +38,7 @@ def all_targets() -> dict[str, Target]:
         neighbour_targets,
         conntrack_targets,
         verify_targets,
+        radius_targets,
         client_targets,
         ticket_targets,
     ):
@@ -47,6 +49,7 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
+    "gossipsa.backends.radius.session_file:read_state": "calls `decode_state`, which has a target",
     "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",
     "gossipsa.cli.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.wire.handshake:Cipher.open": "a protocol: its classes have targets, as those below",

@@ -59,6 +59,7 @@ OBJECTS: dict[type, str] = {
     status.TrackStatus: "Tracked check",
     status.DrillResult: "Drill result",
     status.Verification: "Verification",
+    status.RadiusStatus: "RADIUS sessions",
     status.MemberStatus: "Member",
     json_outputs.MemberRow: "Member row",
     status.ClientStatus: "Client",

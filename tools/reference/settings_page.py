@@ -42,6 +42,7 @@ _TABLES = {
     "clients.",
     "verify": "[Failover drills](../verify.md): test traffic through each standby. No drill is scheduled "
     "until there are targets. A reload applies all of these settings.",
+    "radius": "[RADIUS](../radius.md): accounting and Session-Timeout for clients that have moved.",
     "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
     "healthier gateway. There are none by default. A reload applies all of these settings.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
@@ -99,6 +100,7 @@ def _defaults() -> dict[type, object]:
         loaded.connections,
         loaded.track,
         loaded.verify,
+        loaded.radius,
         ClientSettings(),
     )
     return {type(part): part for part in (*parts, core, core.replication, core.takeover, core.addresses)}

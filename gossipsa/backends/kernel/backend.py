@@ -50,6 +50,8 @@ class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Packets counted against the limit."""
     packet_limit: int
     """The highest sequence number that the kernel will send, or UNLIMITED_PACKETS."""
+    octets: int = 0
+    """The bytes of the inner packets that the SA has carried; 0 if the backend does not count them."""
 
 
 class SetNumbers(msgspec.Struct, frozen=True, kw_only=True):

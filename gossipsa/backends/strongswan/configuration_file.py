@@ -25,6 +25,8 @@ _INHERITED_MAX = 1_000_000
 """Bounds the work that sections which refer to each other can cause."""
 _TOKEN = re.compile(r"\#[^\n]*|[={}\n]|[^\s={}#]+")
 _VALUE = re.compile(r'[ \t]*("(?:[^"\\]|\\.)*"|[^\n#}]*)', re.DOTALL)
+_ESCAPE = re.compile(r"\\(.)", re.DOTALL)
+_ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "\n": ""}
 _PATTERN = re.compile(r'[ \t]+("[^"\n]*"|[^\s#]+)')
 
 
@@ -189,7 +191,7 @@ def _statements(text: str) -> Iterator[Setting | Include | _Reference]:
             assert value is not None
             at = value.end()
             if words:
-                yield Setting((*sections, words[-1]), value[1].strip().strip('"'))
+                yield Setting((*sections, words[-1]), _unquoted(value[1].strip()))
             words = []
         elif word[0] != "#":
             if line_ended:
@@ -200,6 +202,13 @@ def _statements(text: str) -> Iterator[Setting | Include | _Reference]:
             else:
                 at = pattern.end()
                 yield Include(tuple(sections), pattern[1].strip('"'))
+
+
+def _unquoted(value: str) -> str:
+    """Remove the quotes around a value, and resolve the escapes between them as settings_lexer.l does."""
+    if len(value) < 2 or value[0] != '"' or value[-1] != '"':
+        return value.strip('"')
+    return _ESCAPE.sub(lambda match: _ESCAPED.get(match[1], match[1]), value[1:-1])
 
 
 def _collect(

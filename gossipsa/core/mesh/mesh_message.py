@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway
+from gossipsa.core.mesh.questions import Question
 from gossipsa.core.mesh.renewed_identities import PassIdentities
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.swim.messages import SwimPacket
@@ -67,7 +67,7 @@ class PassTrust(Value, frozen=True, tag=41):
     trust_list: Annotated[bytes, Meta(max_length=TRUST_LIST_BYTES_MAX)]
 
 
-MeshMessage = Gossip | OfferTrust | PassTrust | PassIdentities | AskGateway | AnswerGateway | StateMessage
+MeshMessage = Gossip | OfferTrust | PassTrust | PassIdentities | Question | StateMessage
 
 MESSAGE_DECODER: Decoder[MeshMessage] = Decoder(MeshMessage)
 METADATA_DECODER: Decoder[GatewayMetadata] = Decoder(GatewayMetadata)

@@ -10,6 +10,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
+from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import U64, GatewayName, Secret
@@ -51,7 +52,7 @@ class AnswerGateway(Value, frozen=True, tag=81):
     """A JSON object, with the fields that docs/reference/json.md describes."""
 
 
-Question = AskGateway | AnswerGateway
+Question = AskGateway | AnswerGateway | SeekSessions | ReportSessions
 
 
 class SayToGateway(Input, frozen=True):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 
 from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version
@@ -57,6 +57,8 @@ class RecordStore:
         self._peers: ClientIndex[bytes] = ClientIndex()
         self._of_ike_sa: ClientIndex[bytes] = ClientIndex()
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
+        self.on_drop: Callable[[PackedRecord], None] | None = None
+        """Observes the records that `drop` removes."""
 
     def __len__(self) -> int:
         return len(self._records)
@@ -253,6 +255,8 @@ class RecordStore:
         if kept is None or kept.epoch > epoch:
             return False
         self._unlink(client)
+        if self.on_drop is not None:
+            self.on_drop(kept)
         for key in kept.outline().keys:
             self._ledger.burn((client, key.outbound_spi, key.creator))
         return True

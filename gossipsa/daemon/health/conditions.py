@@ -67,6 +67,8 @@ class Condition(StrEnum):
     """Clients are protected, but by fewer replicas than are configured and available."""
     DRAINING = "draining"
     """An operator has drained a gateway."""
+    RADIUS_ACCOUNTING = "radius-accounting"
+    """RADIUS accounting would not survive a move, or its server does not answer."""
     OLDER_RELEASE = "older-release"
     """A gateway runs an older version of gossipsa."""
     CHECK_WARNING = "check-warning"

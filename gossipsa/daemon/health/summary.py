@@ -24,6 +24,7 @@ from gossipsa.daemon.health.gateway_reasons import (
     partition_reasons,
     peers,
 )
+from gossipsa.daemon.health.radius_reasons import radius_reasons
 from gossipsa.examination import Check, Finding
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
@@ -147,6 +148,7 @@ def status_reasons(
     yield from mesh_reasons(statuses[0])
     yield from partition_reasons(statuses)
     yield from stranded_reasons(statuses)
+    yield from radius_reasons(statuses)
     answering = {status.name for status in statuses}
     for member in peers(statuses[0]):
         if member.state not in UP_STATES or member.name in answering:

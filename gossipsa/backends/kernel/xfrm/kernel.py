@@ -41,6 +41,7 @@ from gossipsa.backends.kernel.xfrm.policy_listing import PolicyListing
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 from gossipsa.backends.kernel.xfrm.uapi import UserPolicyId, XfrmMessageType
 from gossipsa.identifiers import Endpoint
@@ -175,6 +176,10 @@ class XfrmKernel:
         self.data_paths = XfrmDataPaths(xfrm, associations, ike)
         self._limits = limits
         self._ike_messages = ike_messages
+
+    def traffic_meter(self, ledger: TrafficLedger) -> TrafficMeter:
+        """Start counting the traffic of SAs. The caller runs the meter. Raises KernelError."""
+        return TrafficMeter(self._associations, ledger)
 
     async def sas(self) -> tuple[KernelSa, ...]:
         return await self._associations.dump()

@@ -186,6 +186,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             window_bitmap=words,
             packets=packets,
             packet_limit=packet_limit,
+            octets=current_bytes,
         )
     except struct.error as error:
         raise NetlinkFormatError("SA in a netlink dump is truncated") from error

@@ -58,6 +58,8 @@ class SecurityAssociations:
         """Serialises changes, because each message is built from the SA's previous state."""
         self._fences: dict[SaId, SetPacketLimit] = {}
         self.has_fences = trio.Event()
+        self.on_renumbered: Callable[[SaId, int], None] | None = None
+        """Called when an SA's packet counter has been set to a sequence number."""
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
@@ -89,6 +91,9 @@ class SecurityAssociations:
             answers = list(
                 await self._change(ids, changes, encode_numbers, "cannot set the sequence numbers of")
             )
+            for change, answer in zip(changes, answers, strict=True):
+                if self.on_renumbered is not None and answer is None and change.sent is not None:
+                    self.on_renumbered(change.id, change.sent)
             # Recompute the limits. Based on the old numbers, they would stop the SA too early or too late.
             moved = {
                 index: self._fences[change.id]

@@ -1,0 +1,48 @@
+"""What RADIUS accounting reads: packets, the kernel's SA notifications, sessions and the session file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkFormatError
+from gossipsa.backends.kernel.xfrm.traffic import decode_sa_events
+from gossipsa.backends.kernel.xfrm.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.radius.capture import decode_datagram
+from gossipsa.backends.radius.packet import (
+    Packet,
+    RadiusFormatError,
+    StatusType,
+    decode_attributes,
+    decode_packet,
+)
+from gossipsa.backends.radius.session import Request, Session, decode_session
+from gossipsa.backends.radius.session_file import SavedState, decode_state
+from gossipsa.wire.codec import MessageDecodeError, encode
+from tests.fuzz.target import Target, name_of
+
+_ATTRIBUTES = b"\x01\x07alice\x2c\x051-7"
+_PACKET = Packet(4, 1, bytes(16), decode_attributes(_ATTRIBUTES)).encode()
+_SESSION = Session(attributes=_ATTRIBUTES)
+_SA = UserSaInfoField.layout.pack(*UserSaInfo(family=2))
+_INVALID = (MessageDecodeError, RadiusFormatError)
+
+
+def targets() -> Iterator[Target]:
+    state = SavedState(requests=(Request(status=StatusType.STOP, session=_SESSION),))
+    new_sa = HEADER.pack(HEADER.size + len(_SA), XfrmMessageType.NEWSA, 0, 0, 0) + _SA
+    for name, decoder, refuses, seed in (
+        ("packet", decode_packet, (RadiusFormatError,), _PACKET),
+        ("attributes", decode_attributes, (RadiusFormatError,), _ATTRIBUTES),
+        ("datagram", decode_datagram, (), b"\x45" + bytes(27) + _PACKET),
+        ("session", decode_session, _INVALID, encode(_SESSION)),
+        ("state", decode_state, _INVALID, encode(state)),
+        ("sa-events", decode_sa_events, (NetlinkFormatError,), new_sa),
+    ):
+        yield Target(
+            name=f"radius-{name}",
+            run=decoder,
+            refuses=refuses,
+            seeds=(seed,),
+            input_bytes_max=1_024,
+            covers=(name_of(decoder),),
+        )
