@@ -66,7 +66,7 @@ class Exchange:
     def hear(self, heard: HeardFromGateway) -> bool:
         """Take a message from another gateway. Returns False if it is for another module. Never blocks."""
         message = heard.message
-        if message.number not in _NUMBERS:
+        if not isinstance(message, AskGateway | AnswerGateway) or message.number not in _NUMBERS:
             return False
         if isinstance(message, AnswerGateway):
             if waiting := self._waiting.pop((message.number, heard.sender), None):
