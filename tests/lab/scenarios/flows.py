@@ -124,6 +124,7 @@ class _Watch:
         self._wait_replicated()
         began_ns = time.time_ns()
         action()
+        wait_until(lambda: self._has_moved_since(began_ns), timeout_s=_TIMEOUT_S, what="a new owner")
         self._lab.wait_until_receiving(["c000"], timeout_s=_TIMEOUT_S)
         moved_ns = time.time_ns()
         for kind, session in self._sessions.items():
@@ -165,6 +166,10 @@ class _Watch:
         for session in self._sessions.values():
             session.close()
         return found
+
+    def _has_moved_since(self, wall_ns: int) -> bool:
+        reports = (report for node in self._lab.nodes.values() for report in node.reports())
+        return any(each.event == "client-activated" and each.wall_ns >= wall_ns for each in reports)
 
     def _wait_replicated(self) -> None:
         """Wait until a replica has all sessions and pings, and is ready."""
