@@ -109,6 +109,8 @@ class RadiusAccounting:
         """Copies whose sessions may be unserved, and that have not been decoded yet."""
         self._held: set[ClientId] = set()
         """The clients in a takeover that has failed at least once."""
+        self._last_live: dict[GatewayName, Now] = {}
+        """When each other gateway was last known to be alive. Its abandoned sessions end then."""
         self._heard, self._to_answer = trio.open_memory_channel[HeardFromGateway](_MESSAGES_MAX)
 
     def status(self) -> RadiusStatus | None:
@@ -236,6 +238,7 @@ class RadiusAccounting:
         accountant = self._accountant
         while True:
             await trio.sleep(_TICK_S)
+            self._last_live |= dict.fromkeys(self._peers(), _now())
             self._learn()
             accountant.finish_departures(now=_now())
             if not self._is_busy():
@@ -274,7 +277,8 @@ class RadiusAccounting:
         for _ in range(min(_AT_ONCE, len(self._copies))):
             copy = self._copies.popleft()
             has_left = inspection.has_left(copy.owner)
-            self._accountant.copy_unserved(copy.unpack(), has_owner_left=has_left, now=_now())
+            ended = None if has_left else self._last_live.get(copy.owner)
+            self._accountant.copy_unserved(copy.unpack(), has_owner_left=has_left, now=_now(), ended=ended)
 
     async def _seek(self) -> None:
         unserved, now_s = self._accountant.unserved, trio.current_time()

@@ -237,12 +237,18 @@ class Accountant:
 
     # Other gateways
 
-    def copy_unserved(self, record: ClientRecord, *, has_owner_left: bool, now: Now) -> None:
-        """Seek the session of a copy that could not be taken over, or was dropped without its owner."""
+    def copy_unserved(
+        self, record: ClientRecord, *, has_owner_left: bool, now: Now, ended: Now | None = None
+    ) -> None:
+        """Seek the session of a copy that could not be taken over, or was dropped without its owner.
+
+        Args:
+            ended: when the client lost its service, if that was before `now`.
+        """
         session = session_of(record)
         # The charon of a gateway that has left the mesh still accounts for its own clients.
         if session and record.client not in self.served and not (has_owner_left and session.is_charons):
-            self._seek(record.client, session.aged(now.unix_s), now)
+            self._seek(record.client, session.aged((ended or now).unix_s), now)
 
     def answer(self, message: SeekSessions, *, is_pending: Callable[[ClientId], bool]) -> ReportSessions:
         """Take another gateway's totals, and report what is known here about its sessions."""

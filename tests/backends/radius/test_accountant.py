@@ -143,9 +143,9 @@ def test_after_charons_restart_the_timeout_is_enforced_first_politely() -> None:
 
 def test_a_stop_waits_for_another_gateways_takeover() -> None:
     replica = Gateway()
-    replica.accountant.copy_unserved(connected().read(10, 1), has_owner_left=False, now=at(2))
+    replica.accountant.copy_unserved(connected().read(10, 1), has_owner_left=False, now=at(3), ended=at(2))
     replica.ask(Gateway(), 31, is_pending=True)
-    assert replica.stops(33) == []
+    assert replica.stops(34) == []
     (stop,) = replica.stops(40)
     assert (stop.cause, stop.session.age_s, stop.session.usage.bytes_in) == (
         TerminateCause.LOST_SERVICE,
