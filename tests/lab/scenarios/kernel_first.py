@@ -1,5 +1,6 @@
 """Takeovers in which the kernel carries most clients before charon has them."""
 
+import itertools
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -18,7 +19,10 @@ _BEHIND_NAT = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
 
 
 def kernel_first(results: Path) -> dict[str, Any]:
-    """Cut the power of a gateway with 80 clients. Some rekey before charon has them, and one uses TCP."""
+    """Cut the power of a gateway with 80 clients. Some rekey before charon has them, and one uses TCP.
+
+    Then drain one of the new owners.
+    """
     return _take_over(results, PLAIN, _rekey_early)
 
 
@@ -42,16 +46,25 @@ def _take_over(
         stream = lab.stream(watched.before[watched.names[-1]].virtual_address, interval_ms=10)
         fault_ns = lab.power_cut("a")
         found = disturb(lab)
-        wait_until(lambda: _in_charon(lab, watched) >= _CLIENTS, timeout_s=_TIMEOUT_S, what="all imports")
+        wait_until(
+            lambda: _in_charon(lab, watched) >= _CLIENTS + len(lab.bystanders),
+            timeout_s=_TIMEOUT_S,
+            what="all imports",
+        )
         silent = lab.wait_until_receiving(watched.names, timeout_s=_TIMEOUT_S)
         rekeyed = lab.rekey_children(watched.names, timeout_s=_TIMEOUT_S)
+        echoes = stream.stop()
+        gaps_us = sorted(later - earlier for earlier, later in itertools.pairwise(echoes.echo_times_us))
+        if kind.service is None:
+            found |= _drain(lab, watched)
         end_ns = time.time_ns()
         watched.stop()
         return {
             **found,
             "waited_for_traffic": silent,
             "rekeyed": len(rekeyed),
-            "tcp_error": stream.stop().error,
+            "tcp_error": echoes.error,
+            "longest_tcp_gaps_s": [gap_us / 1e6 for gap_us in gaps_us[-4:]],
             "silences_s": watched.silences(fault_ns, end_ns),
             **watched.findings(fault_ns, end_ns),
         }
@@ -59,6 +72,18 @@ def _take_over(
 
 def _in_charon(lab: Laboratory, watched: WatchedClients) -> int:
     return sum(len(watched.held_by(name)["ike_sas"]) for name in "bc")
+
+
+def _drain(lab: Laboratory, watched: WatchedClients) -> dict[str, Any]:
+    lab.wait_replicated(copies=1, without=["a"])
+    began_s = time.monotonic()
+    lab.nodes["b"].command("drain", timeout_s=_TIMEOUT_S).check_returncode()
+    wait_until(
+        lambda: len(watched.held_by("c")["ike_sas"]) >= _CLIENTS and not watched.held_by("b")["ike_sas"],
+        timeout_s=_TIMEOUT_S,
+        what="the drain",
+    )
+    return {"drained_s": round(time.monotonic() - began_s, 2), "left_at_b": watched.held_by("b")}
 
 
 def _first_with(lab: Laboratory, event: str, count: int) -> str:

@@ -191,7 +191,7 @@ class IkeSockets:
         payload = NON_ESP_MARKER + message.data if destination.port == self._nat_port else message.data
         to = (str(destination.address), 0)
         try:
-            # Binding succeeds only for a local address, so the message cannot leave the host.
+            # Binding fails if the address has left this host, unless net.ipv4.ip_nonlocal_bind is set.
             with socket.socket(family, socket.SOCK_DGRAM) as local:
                 local.bind(to)
             raw = self._sockets[family]
