@@ -350,7 +350,7 @@ class Installer:
             while not clients:
                 await self._changed.park()
             latest_s = trio.current_time() + _IMPORTS_WAIT_S
-            while due := clients.first_due(BATCH_MAX[ImportDeferred]):
+            while due := clients.first_due(self._keeper.deferred.background_size):
                 quiet_s = min(self._moved_s + _QUIET_S, latest_s)
                 if trio.current_time() < quiet_s:
                     await trio.sleep_until(quiet_s)

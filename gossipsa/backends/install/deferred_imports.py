@@ -35,6 +35,7 @@ _PAUSE_S = 0.04
 """The interruption of traffic that the size of a batch aims at."""
 _FIRST_BATCH = 2
 _BATCH_MAX = 32
+_BATCHES_AN_ACTIVATION = 4
 
 
 class ImportDeferred(Effect, frozen=True):
@@ -60,6 +61,11 @@ class DeferredImports:
         self._report = report
         self._importing = backends.runtime.new_lock()
         self._batch = _FIRST_BATCH
+
+    @property
+    def background_size(self) -> int:
+        """How many clients to queue at a time. A client that sends an IKE request has to wait for them."""
+        return min(_BATCHES_AN_ACTIVATION * self._batch, _BATCH_MAX)
 
     async def import_clients(self, batch: Sequence[_OfClient]) -> tuple[Input, ...]:
         """Import those of the clients that are due. A client that gets no answer is still due."""

@@ -5,17 +5,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import pytest
+import trio
 from msgspec.structs import replace
 
+from gossipsa.backends.install.client_checker import ClientChecker
 from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.install.deferred_imports import FAILURES_MAX, ImportDeferred
 from gossipsa.backends.install.kernel_only import REQUESTS_MAX
+from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.core.model.effects import KeepAddresses
-from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientNotImported
+from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientNotImported, Input
+from gossipsa.daemon.gathered_inputs import GatheredInputs
+from gossipsa.daemon.installer import Installer
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from tests.daemon.recorders import EPOCH, FIRST, LAST, Bench, activate_of, install_of
@@ -144,3 +149,35 @@ async def test_virtual_ip_is_reserved_until_the_import(monkeypatch: pytest.Monke
 
     assert kept[0]
     assert kept == [state.ike_sa.virtual_addresses, ()]
+
+
+async def test_daemon_imports_clients_in_the_background(autojump_clock: trio.abc.Clock) -> None:
+    bench = Bench()
+    bench.installer.kernel_only.paths = _Paths(bench)
+    clients = dict(map(bench.client, range(1, 21)))
+    answers: list[Input] = []
+
+    async def take(answer: Input) -> None:
+        answers.extend(answer.inputs if isinstance(answer, GatheredInputs) else [answer])
+
+    installer = Installer(
+        clients=bench.installer,
+        keeper=bench.keeper,
+        checker=ClientChecker(bench.backends),
+        numbers=SequenceNumberFence(bench.backends, report=print),
+        answer=take,
+        ike_daemon_seen=trio.Event(),
+        report=print,
+    )
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(installer.run)
+        for client, state in clients.items():
+            installer.submit(install_of(client, state))
+            installer.submit(activate_of(client, state))
+        await installer.idle()
+        assert installer.kernel_only() == len(clients)
+        await installer.finish_imports()
+        await trio.sleep(1)
+        nursery.cancel_scope.cancel()
+
+    assert {answer.client for answer in answers if isinstance(answer, ClientImported)} == set(clients)
