@@ -12,7 +12,7 @@ from pathlib import Path
 from random import Random
 
 from gossipsa.backends.addresses.client_packets import decode_client_packet
-from gossipsa.backends.kernel.xfrm.data_path_shapes import split_sa
+from gossipsa.backends.kernel.xfrm.data_path_shapes import split_listed, split_policy, split_sa
 from gossipsa.backends.kernel.xfrm.data_paths import decode_own_traffic
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
@@ -213,7 +213,18 @@ def _kernel() -> Iterator[Target]:
             (name_of(decode_own_policy),),
         ),
         ("kernel-mark", lambda data: decode_mark(data, 0, len(data)), payloads, (name_of(decode_mark),)),
-        ("kernel-sa-attributes", lambda data: split_sa(data, 0, len(data)), payloads, (name_of(split_sa),)),
+        (
+            "kernel-sa-attributes",
+            lambda data: split_sa(data, 0, len(data)),
+            payloads,
+            (name_of(split_sa), name_of(split_listed)),
+        ),
+        (
+            "kernel-policy-attributes",
+            lambda data: split_policy(data, 0, len(data)),
+            payloads,
+            (name_of(split_policy),),
+        ),
         (
             "kernel-own-traffic",
             lambda data: decode_own_traffic(data, 0, len(data)),
