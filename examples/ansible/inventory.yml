@@ -19,4 +19,4 @@ gateways:
     gossipsa_site: office
     gossipsa_standby_for: [192.0.2.100]
     gossipsa_linked_addresses: {192.0.2.100: 10.0.0.100}
-    gossipsa_verify_targets: []
+    gossipsa_verify_targets: [10.0.8.80]

@@ -11,6 +11,7 @@ from gossipsa.backends.strongswan.configuration_file import (
     read_settings_file,
 )
 from gossipsa.backends.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
+from gossipsa.cli.host_setup.toml_edit import parse_setting
 from gossipsa.config_table import read_toml
 from gossipsa.daemon.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError
@@ -87,6 +88,16 @@ def targets() -> Iterator[Target]:
         syntax=Syntax.TEXT,
         # A buffer for a key with the longest trust list.
         fixed_bytes=2 << 20,
+    )
+    yield Target(
+        name="setting-option",
+        run=lambda data: parse_setting(data.decode(errors="replace")),
+        refuses=(ValueError,),
+        seeds=(b'mesh.seeds=["192.0.2.1"]', b"log.level=debug"),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(parse_setting),),
+        syntax=Syntax.TEXT,
+        growth=400,
     )
     yield Target(
         name="strongswan-conf",
