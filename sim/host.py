@@ -345,9 +345,9 @@ class Host:
             gateway = self._signs_awaited.pop(spi)
             self._feed(inputs.IkeProbeAnswered(gateway=gateway, address=source.address))
             return
-        knock = decode_knock(data)
-        if knock is not None:
-            self._feed(PinholeKeepaliveReceived(source=source, destination=destination, knock=knock))
+        keepalive = decode_knock(data)
+        if keepalive is not None:
+            self._feed(PinholeKeepaliveReceived(source=source, destination=destination, knock=keepalive))
             return
         datagram = peek_datagram(data)
         if datagram is not None:

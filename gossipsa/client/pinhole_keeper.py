@@ -118,10 +118,10 @@ class PinholeKeeper:
                 is_soon = not kept.named and kept.asked < _ASK_SOON
                 kept.ask_ns = now_ns + (_ASK_AGAIN_NS if is_soon else _ASK_INTERVAL_NS)
                 yield AgentDatagram(connection.local, connection.gateway, _encoded(connection.knock))
-            for door, data, due_ns in self._knocks(kept):
+            for pinhole, data, due_ns in self._keepalives(kept):
                 if now_ns >= due_ns:
-                    kept.knocked[door] = now_ns + KNOCK_INTERVAL_NS, data
-                    yield AgentDatagram(connection.local, door, data)
+                    kept.knocked[pinhole] = now_ns + KNOCK_INTERVAL_NS, data
+                    yield AgentDatagram(connection.local, pinhole, data)
 
     def retry(self, unsent: AgentDatagram, *, now_ns: int) -> None:
         """Schedule an early retry of a keepalive that could not be sent."""
@@ -133,7 +133,7 @@ class PinholeKeeper:
         """When the next datagram is due; None without connections."""
         deadlines = [kept.ask_ns for kept in self._kept.values()]
         for kept in self._kept.values():
-            deadlines += [due_ns for _, _, due_ns in self._knocks(kept)]
+            deadlines += [due_ns for _, _, due_ns in self._keepalives(kept)]
         return min(deadlines, default=None)
 
     def doors(self) -> Iterator[tuple[Connection, tuple[IpAddress, ...], StandbyList]]:
@@ -145,17 +145,17 @@ class PinholeKeeper:
                 answer = StandbyList.AWAITED if kept.asked < _SILENT_AFTER else StandbyList.NONE
             yield kept.connection, self._gateways(kept), answer
 
-    def _knocks(self, kept: _Kept) -> Iterator[tuple[Endpoint, bytes, int]]:
+    def _keepalives(self, kept: _Kept) -> Iterator[tuple[Endpoint, bytes, int]]:
         """Yield the destination, payload and due time of each keepalive of a connection."""
         connection = kept.connection
         tickets = self._tickets(connection)
         plain = _encoded(connection.knock)
         for address in self._gateways(kept):
-            door = Endpoint(address, connection.gateway.port)
+            pinhole = Endpoint(address, connection.gateway.port)
             data = tickets.get(address, plain)
-            due_ns, said = kept.knocked.get(door, (0, b""))
+            due_ns, said = kept.knocked.get(pinhole, (0, b""))
             # A changed payload is sent at once.
-            yield door, data, due_ns if data == said else 0
+            yield pinhole, data, due_ns if data == said else 0
 
     def _gateways(self, kept: _Kept) -> tuple[IpAddress, ...]:
         own = kept.connection.gateway.address

@@ -120,14 +120,14 @@ class FailoverPlan:
         for client in self._store.clients_of(gateway):
             kept = self._store.peek(client)
             if kept is not None and kept.owner == gateway:
-                taker = self._first_of(kept)
+                standby = self._first_of(kept)
                 reason = kept.obstacle or ("" if self._is_checked(client) else _NOT_CHECKED)
                 if not reason and self._protection is not None:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
-                if taker is None:
+                if standby is None:
                     left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:
-                    carried[taker] += 1
+                    carried[standby] += 1
                 else:
                     # If we refuse it, another replica may not. Only the owner has their verdicts.
                     left[IneligibleReason.NOT_CHECKED if kept.obstacle else IneligibleReason.of(reason)] += 1

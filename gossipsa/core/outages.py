@@ -26,9 +26,9 @@ MOVING, SILENT = "moving", "silent"
 _MOMENTS_MAX = 32
 _ID_DIGITS = 12
 _VERDICTS = frozenset({"gateway-failed", "takeover-begun", "takeover-vetoed"})
-_CALLED, _SERVED, _HELD = range(3)
+_REDIRECTED, _SERVED, _HELD = range(3)
 _STEPS = {
-    "redirect-sent": _CALLED,
+    "redirect-sent": _REDIRECTED,
     "client-activated": _SERVED,
     "client-held": _HELD,
     "client-silent": _HELD,

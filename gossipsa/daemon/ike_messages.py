@@ -70,7 +70,7 @@ class IkeMessages:
         self._kernel = kernel
         self._clock = clock
         self._second = 0
-        self._knocks = 0
+        self._keepalives = 0
         """Rate-limited datagrams received in the current second."""
         self._counts = counts
         self._send, self._waiting = trio.open_memory_channel[SendIke](_WAITING_MAX)
@@ -134,11 +134,11 @@ class IkeMessages:
 
     def _as_inputs(self, received: list[IkeDatagram]) -> Iterator[Input]:
         for each in received:
-            knock = decode_knock(each.data)
-            if knock is not None:
+            keepalive = decode_knock(each.data)
+            if keepalive is not None:
                 if self._admit_keepalive():
                     yield PinholeKeepaliveReceived(
-                        source=each.source, destination=each.destination, knock=knock
+                        source=each.source, destination=each.destination, knock=keepalive
                     )
             elif (datagram := peek_datagram(each.data)) is not None:
                 if datagram.is_from_client and self._admit_keepalive():
@@ -150,9 +150,9 @@ class IkeMessages:
     def _admit_keepalive(self) -> bool:
         second = self._clock() // NS_PER_S
         if second != self._second:
-            self._second, self._knocks = second, 0
-        self._knocks += 1
-        return self._knocks <= KNOCKS_A_SECOND_MAX
+            self._second, self._keepalives = second, 0
+        self._keepalives += 1
+        return self._keepalives <= KNOCKS_A_SECOND_MAX
 
 
 def _route(effect: SendIke) -> str:

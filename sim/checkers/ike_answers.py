@@ -52,8 +52,8 @@ class QuestionsAreAnswered(Checker):
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """Return whether a request went to the right place over `sendings` times since the last fault."""
-        astray_ns = self._moved_ns if session is client.session else self._elsewhere_ns
-        since_ns = max(self.cluster.answerable_since_ns(client), astray_ns.get(client.name, 0))
+        misdirected_ns = self._moved_ns if session is client.session else self._elsewhere_ns
+        since_ns = max(self.cluster.answerable_since_ns(client), misdirected_ns.get(client.name, 0))
         return session.sendings_since(since_ns) > sendings and is_owned(self.cluster, client)
 
     def _known(self, client: Client) -> DaemonSession | None:

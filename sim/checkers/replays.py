@@ -124,15 +124,15 @@ class NoReplayBeyondBound(Checker):
 
     def _is_excused(self, observation: EspAccepted, gateway: str, at_ns: int) -> bool:
         """Return whether a later owner could not know that `gateway` had accepted the packet."""
-        takers: dict[str, int | None] = {observation.gateway: None}
+        standbys: dict[str, int | None] = {observation.gateway: None}
         for moved_ns, destination in self._moves.get(observation.client, []):
             if moved_ns >= at_ns:
-                takers[destination] = moved_ns
-        takers.pop(gateway, None)
+                standbys[destination] = moved_ns
+        standbys.pop(gateway, None)
         late_ns = _LATE_NS if self._lossy_ns >= at_ns else 0
         return any(
-            not self._links.told(gateway, taker, at_ns=at_ns, until_ns=moved_ns, late_ns=late_ns)
-            for taker, moved_ns in takers.items()
+            not self._links.told(gateway, standby, at_ns=at_ns, until_ns=moved_ns, late_ns=late_ns)
+            for standby, moved_ns in standbys.items()
         )
 
 

@@ -78,17 +78,17 @@ class MasqueradedCluster(Cluster):
 
     def lie(self, name: str) -> None:
         """Send all gateways a forged pinhole keepalive, as an attacker who knows the client's SPIs could."""
-        knock = _connection(self.clients[name]).knock
+        keepalive = _connection(self.clients[name]).knock
         for host in self.hosts.values():
-            host.receive_ike(encode_knock(knock), LIAR, Endpoint(host.ike_address, IKE_PORT))
+            host.receive_ike(encode_knock(keepalive), LIAR, Endpoint(host.ike_address, IKE_PORT))
 
     def _look(self, client: Client) -> None:
         if self.clients[client.name] is not client or client.is_dismissed:
             return
         keeper = self._keepers[client.name]
         keeper.see([_connection(client)] if client.session.state.children else [])
-        for knock in keeper.take_due(self.clock.now_ns):
-            self.send_from_client(client, knock.data, knock.destination.address, is_ike=True)
+        for keepalive in keeper.take_due(self.clock.now_ns):
+            self.send_from_client(client, keepalive.data, keepalive.destination.address, is_ike=True)
 
 
 def _connection(client: Client) -> Connection:

@@ -38,7 +38,7 @@ _CUT_OFF = "g3 c2; 0 cutoff g1 all +4000"
 _KILL_UNHEARD = "g3 c3; 400 oneway g2,g3 c1 all +5000; 500 crash g1 +8000"
 _DRAIN_UNHEARD = "g2 c2; 0 oneway g2 c1,c2 ike +9000; 500 drain g1 +9000"
 _LEAVE_AND_DIE = "g3 c3; 500 reconnect c1 g2; 3500 crash g1 +30000"
-_CONNECT_TO_TAKER = "g3 c3; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
+_CONNECT_TO_NEW_OWNER = "g3 c3; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
 _CRASH_UNCOPIED = "g2 c2; 100 cutoff g1 stream +4000; 4050 crash g1 +6000"
 _KILL_AND_REPLAY = "g3 c3; 500 crash g1 +9000; 2600 replay c1; 3200 replay c1"
 
@@ -342,7 +342,7 @@ MUTATIONS = (
     Mutation(
         name="policies_taken_along",
         summary="removing an old connection deletes the policies of the live one",
-        where=_CONNECT_TO_TAKER,
+        where=_CONNECT_TO_NEW_OWNER,
         checker="NothingLeavesUnsealed",
         plant=lambda: planted(make_driver=drivers.Careless),
     ),

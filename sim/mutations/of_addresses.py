@@ -14,8 +14,8 @@ _KILL = "g3 c3; 0 service lan; 500 crash g1 +9000"
 _KILL_OF_MANY = "g2 c8; 0 service lan; 500 crash g1 +30000"
 _MESH_CUT = "g3 c3; 0 service lan; 500 cutoff g1 mesh,stream +5000"
 _CUT_OFF = "g3 c3; 0 service lan; 500 cutoff g1 all +5000"
-_TAKER_RESTARTS = "g3 c2; 0 service lan; 500 crash g1 +39000; 3500 crash g2 +150"
-_CONNECT_TO_TAKER = (
+_NEW_OWNER_RESTARTS = "g3 c2; 0 service lan; 500 crash g1 +39000; 3500 crash g2 +150"
+_CONNECT_TO_NEW_OWNER = (
     "g3 c3; 0 service lan; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
 )
 _LINGERS = "g3 c3; 0 service lan; 400 linger g1 +4000; 500 cutoff g1 all +6000"
@@ -45,7 +45,7 @@ MUTATIONS = (
     Mutation(
         name="address_lost",
         summary="no gateway takes over an address that its holder lost in a quick reboot",
-        where=_TAKER_RESTARTS,
+        where=_NEW_OWNER_RESTARTS,
         checker="AddressesAreHeldOnce",
         plant=lambda: patched(ServiceAddresses, "_is_left_to_us", lambda *_: False),
     ),
@@ -87,7 +87,7 @@ MUTATIONS = (
     Mutation(
         name="address_without_policies",
         summary="releasing a client deletes the policies that it needs at another local address",
-        where=_CONNECT_TO_TAKER,
+        where=_CONNECT_TO_NEW_OWNER,
         checker="NothingLeavesUnsealed",
         plant=lambda: planted(make_driver=drivers.Careless),
     ),

@@ -25,7 +25,7 @@ def _second_failover(stage: Stage) -> None:
     first = stage.random.uniform(0, 2)
     stage.after(first, lambda: stage.faults.crash_host(victim))
 
-    def kill_taker() -> None:
+    def kill_new_owner() -> None:
         cluster = stage.cluster
         moved = [
             cluster.gateway_of(client).name
@@ -36,7 +36,7 @@ def _second_failover(stage: Stage) -> None:
             stage.faults.crash_host(stage.random.choice(moved))
 
     # The second crash comes during the first takeover's follow-up work, or long after it.
-    stage.after(first + stage.random.choice((2.0, 3.5, 6.0)), kill_taker)
+    stage.after(first + stage.random.choice((2.0, 3.5, 6.0)), kill_new_owner)
     stage.after(20, stage.faults.heal)
 
 

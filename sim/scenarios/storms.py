@@ -107,13 +107,13 @@ def _busy_kill(stage: Stage) -> None:
         cuts = faults.partition_one_way(cluster.hosts, cluster.clients, frozenset({Traffic.IKE}))
         cluster.clock.after(int(rekeys_prevented_s * SECOND_NS), lambda: faults.mend(cuts))
 
-    def at_taker(fault: Callable[[str], None]) -> None:
-        takers = [
+    def at_new_owner(fault: Callable[[str], None]) -> None:
+        standbys = [
             cluster.gateway_of(client).name
             for name, client in cluster.clients.items()
             if cluster.started_at[name] == victim and cluster.gateway_of(client).name != victim
         ]
-        for name in takers[:1]:
+        for name in standbys[:1]:
             fault(name)
 
     for tenth in range(160):
@@ -121,8 +121,8 @@ def _busy_kill(stage: Stage) -> None:
     stage.after(2, lambda: faults.crash_host(victim))
     stage.after(moved_s, prevent_rekeys)
     if stage.random.random() < 0.5:
-        stage.after(moved_s, lambda: at_taker(faults.kill_gossipsa))
-    stage.after(moved_s + rekeys_prevented_s - 0.2, lambda: at_taker(faults.crash_host))
+        stage.after(moved_s, lambda: at_new_owner(faults.kill_gossipsa))
+    stage.after(moved_s + rekeys_prevented_s - 0.2, lambda: at_new_owner(faults.crash_host))
     stage.after(18, faults.heal)
 
 

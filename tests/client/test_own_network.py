@@ -14,7 +14,7 @@ from gossipsa.client.own_network import (
     with_present_addresses,
 )
 from gossipsa.identifiers import Endpoint, IpAddress
-from tests.client.test_door_keeper import WORK
+from tests.client.test_pinhole_keeper import WORK
 
 ROUTES_4 = """\
 Iface	Destination	Gateway 	Flags	RefCnt	Use	Metric	Mask		MTU	Window	IRTT

@@ -224,9 +224,9 @@ class ClientInstaller:
         self._backends.note_moved(states)
         refused = await self._backends.route(states, moved=True)
         self._report_routes(refused)
-        astray = await self._backends.check_routes(only(states, refused))
+        misrouted = await self._backends.check_routes(only(states, refused))
         self._first_reasons |= await self._backends.unblock(
-            [effect.client for effect in batch if not effect.stays_blocked and effect.client not in astray]
+            [effect.client for effect in batch if not effect.stays_blocked and effect.client not in misrouted]
         )
         for client in states:
             del self._backends.awaiting_answer[client]

@@ -78,7 +78,7 @@ def make_films(accounts: Iterable[TakeoverAccount], *, gateways: int, now: float
 
 def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
     courses = _courses(accounts)
-    takers = sorted({own for own, _ in courses})
+    standbys = sorted({own for own, _ in courses})
     ages = [moment.ago_s for account in accounts for moment in account.moments]
     ages += [age for _, course in courses for age in (course.called_s, course.served_s) if age is not None]
     first_s = max(ages, default=0.0)
@@ -91,7 +91,7 @@ def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
             since_first(course.called_s),
             since_first(course.served_s),
             since_first(course.held_s),
-            takers.index(own),
+            standbys.index(own),
         )
         for own, course in courses
     ]
@@ -110,9 +110,9 @@ def _make_film(accounts: list[TakeoverAccount], now: float) -> Film:
         gateway=accounts[0].gateway,
         begins=round(now - first_s, 3),
         length_s=_length_s(clients, moments),
-        takers=tuple(takers),
+        takers=tuple(standbys),
         moments=tuple(sorted(moments, key=lambda moment: moment.at_s)),
-        clients=tuple(sorted(clients, key=_when_called)),
+        clients=tuple(sorted(clients, key=_redirect_time)),
         untold=sum(account.untold for account in accounts),
         is_vetoed=any(event == "takeover-vetoed" for _, event in events)
         and not any(event == "takeover-begun" for _, event in events),
@@ -134,7 +134,7 @@ def _progress(course: ClientCourse) -> tuple[bool, bool]:
     return (course.served_s is not None, course.held_s is None)
 
 
-def _when_called(course: Course) -> float:
+def _redirect_time(course: Course) -> float:
     return min(_times(course), default=0.0)
 
 

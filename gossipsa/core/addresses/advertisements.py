@@ -50,7 +50,7 @@ class Advertisements(AddressComponent):
             self._turn = (self._turn + 1) % len(live)
             self.tell(live[self._turn])
         # mark: standby-list-changed
-        if self._takers.has_changed(known.address for known in self._known.held()):
+        if self._standbys.has_changed(known.address for known in self._known.held()):
             self.changed()
 
     def place_copies(self) -> None:
@@ -61,7 +61,7 @@ class Advertisements(AddressComponent):
         places: dict[IpAddress, tuple[GatewayInstance, ...]] = {}
         for known in self._known:
             if known.state is AddressState.HELD:
-                names = self._takers.order(known.address)
+                names = self._standbys.order(known.address)
             elif known.epoch != NO_EPOCH and (name := known.holder or known.passed_to) is not None:
                 names = (name,)
             else:
@@ -115,7 +115,7 @@ class Advertisements(AddressComponent):
                     epoch=known.epoch,
                     reason=known.reason,
                     held_s=(now_ns - known.since_ns) // _S,
-                    takers=self._takers.tell(known.address),
+                    takers=self._standbys.tell(known.address),
                     pinned=known.is_pinned,
                     used=_may_have_clients(known, now_ns) or self._clients.has_any(known.address),
                 )

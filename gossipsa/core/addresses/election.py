@@ -251,5 +251,5 @@ class Election(AddressComponent):
 
     def other_takers(self, known: ServiceAddress) -> list[GatewayName]:
         """The address's live standbys, except this gateway and the suspected holder."""
-        others = self._takers.able(known.address)
+        others = self._standbys.able(known.address)
         return [name for name in others if name != known.doubted and self._peers.is_live(name)]

@@ -16,7 +16,7 @@ class AddressInspection(AddressComponent):
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """The status of every known address, sorted by address."""
         counts = self._clients.count([known.address for known in self._known.held()], now_ns)
-        homes = self._takers.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
+        homes = self._standbys.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(
             self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns)
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
@@ -34,7 +34,7 @@ class AddressInspection(AddressComponent):
                 others=tuple(others),
                 since_s=(now_ns - known.since_ns) // _S,
                 reason=known.reason.name.lower(),
-                takers=self._takers.order(known.address),
+                takers=self._standbys.order(known.address),
                 pinned=known.is_pinned,
                 state=known.state.value,
                 clients=count.clients,

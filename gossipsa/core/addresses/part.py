@@ -37,6 +37,6 @@ class AddressComponent:
         self._takeover = shared.settings.takeover
         self._known = shared.known
         self._peers = shared.peers
-        self._takers = shared.takers
+        self._standbys = shared.takers
         self._clients = shared.clients
         self._outbox = shared.outbox

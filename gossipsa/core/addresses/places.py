@@ -76,7 +76,7 @@ class AddressPlaces(AddressComponent):
         known = self._known[address]
         if known.reason is HoldReason.FOUND and known.was_left_here:
             return False
-        return all(map(self._peers.is_alive, self._takers.able(address)))
+        return all(map(self._peers.is_alive, self._standbys.able(address)))
 
     def is_served_here(self, address: IpAddress) -> bool:
         """True if we hold the address or are about to, and should therefore take its clients over."""
@@ -104,8 +104,8 @@ class AddressPlaces(AddressComponent):
 
     def moves_with_clients(self, address: IpAddress) -> bool:
         """True if we hold the address and it has a standby, so its clients need no individual switchover."""
-        return self.is_here(address) and bool(self._takers.order(address))
+        return self.is_here(address) and bool(self._standbys.order(address))
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:
         """The gateway that would get a service address if this one died; None if it would not move."""
-        return next(iter(self._takers.order(address)), None) if self.is_here(address) else None
+        return next(iter(self._standbys.order(address)), None) if self.is_here(address) else None

@@ -29,18 +29,18 @@ class PlannedPasses(AddressComponent):
 
     def heir(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For a drain: the first standby that could serve all clients of the address now."""
-        takers = filter(self._peers.is_healthy_enough, self._takers.order(known.address))
-        return next((name for name in takers if self._could_serve_all(known, name, now_ns)), None)
+        standbys = filter(self._peers.is_healthy_enough, self._standbys.order(known.address))
+        return next((name for name in standbys if self._could_serve_all(known, name, now_ns)), None)
 
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """The first standby with copies of clients that were just lost here, if no others use the address."""
         if not known.keepers or now_ns - known.lost_ns >= _LOST_NS or self._clients.has_any(known.address):
             return None
-        return next((name for name in self._takers.order(known.address) if name in known.keepers), None)
+        return next((name for name in self._standbys.order(known.address) if name in known.keepers), None)
 
     def home(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For failback: the address's home gateway, if it has been healthy for long enough."""
-        home = self._takers.homes().get(known.address)
+        home = self._standbys.homes().get(known.address)
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
         if self._peers.faults(home) and home in self._alive_since_ns:

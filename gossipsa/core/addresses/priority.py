@@ -20,9 +20,9 @@ class AddressPriority(AddressComponent):
 
     def has_one(self, known: ServiceAddress) -> bool:
         """True if we have a turn: we are a listed standby, or come last as one unknown to the holder."""
-        takers = self.takers_of(known)
-        is_named = self._me.gateway in takers
-        return self._settings.can_hold(known.address) and (is_named or len(takers) < TAKERS_MAX)
+        standbys = self.takers_of(known)
+        is_named = self._me.gateway in standbys
+        return self._settings.can_hold(known.address) and (is_named or len(standbys) < TAKERS_MAX)
 
     def is_first(self, known: ServiceAddress) -> bool:
         """True if no standby with higher priority is live."""
@@ -44,5 +44,5 @@ class AddressPriority(AddressComponent):
         return sum(waits_ns[True]) + max(waits_ns[False])
 
     def _before_us(self, known: ServiceAddress) -> tuple[GatewayName, ...]:
-        takers = self.takers_of(known)
-        return takers[: takers.index(self._me.gateway)] if self._me.gateway in takers else takers
+        standbys = self.takers_of(known)
+        return standbys[: standbys.index(self._me.gateway)] if self._me.gateway in standbys else standbys

@@ -92,5 +92,7 @@ class AddressClients:
 
     def _count_served(self, address: IpAddress) -> AddressClientCount:
         served = tuple(self._copies.owned_at(address))
-        takers = [each.gateway for owned in served for each in owned.copies if owned.could_be_taken_by(each)]
-        return AddressClientCount(len(served), Counter(takers))
+        standbys = [
+            each.gateway for owned in served for each in owned.copies if owned.could_be_taken_by(each)
+        ]
+        return AddressClientCount(len(served), Counter(standbys))

@@ -319,9 +319,9 @@ class ServiceAddresses(AddressComponent):
         if known is None or known.state is not AddressState.HELD:
             return
         if request.action is AddressAction.MOVE:
-            takers = (request.to,) if request.to else self._takers.order(known.address)
-            if takers:
-                self.pass_on(known.address, takers[0], now_ns=now_ns)
+            standbys = (request.to,) if request.to else self._standbys.order(known.address)
+            if standbys:
+                self.pass_on(known.address, standbys[0], now_ns=now_ns)
         else:
             known.is_pinned = request.action is AddressAction.PIN
             self._remember_pins()
@@ -452,7 +452,7 @@ class ServiceAddresses(AddressComponent):
 
     def _handle_advertisement(self, sender: GatewayInstance, message: TellAddresses, now_ns: int) -> None:
         name = sender.gateway
-        self._takers.hear(name, message)
+        self._standbys.hear(name, message)
         told = {claim.address: claim for claim in message.held}
         for known in [each for each in self._known if name in each.claims]:
             if known.address not in told:

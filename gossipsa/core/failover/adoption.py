@@ -249,12 +249,12 @@ class Adoption(FailoverComponent):
             return
         redirectors, self._redirectors = self._redirectors, {}
         found = [context.client for context in self._contexts.all_ours() if _was_found(context)]
-        for caller, lost in redirectors.items():
+        for redirector, lost in redirectors.items():
             if not lost and now_ns < self._finding_until_ns:
                 # mark: redirects-of-any-client-noted
-                self._redirectors_of_any[caller] = None
+                self._redirectors_of_any[redirector] = None
             for client in lost or found:
-                yield caller, client
+                yield redirector, client
 
     def callers_of(self, case: ClientContext, *, now_ns: int) -> tuple[GatewayInstance, ...]:
         """Instances that may have redirected a newly reported client, if it may predate our restart."""

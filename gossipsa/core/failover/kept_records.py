@@ -135,13 +135,13 @@ class KeptRecords(FailoverComponent):
 
     def hear_announcement(self, sender: GatewayInstance, message: AnnounceOwnership, *, now_ns: int) -> None:
         """Handle announcements from owners or their replicas, and acknowledge the accepted ones."""
-        obeyed = [
+        confirmed = [
             ownership
             for ownership in message.ownerships
             if self._apply_announcement(sender, ownership, now_ns)
         ]
-        if obeyed:
-            self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(obeyed)))
+        if confirmed:
+            self._outbox.send(sender.gateway, AcknowledgeOwnership(ownerships=tuple(confirmed)))
 
     def _keep(self, sender: GatewayInstance, copy: RecordCopy, now_ns: int) -> Ownership | None:
         """Store a copy and return None, or return the ownership that makes the copy stale.

@@ -145,9 +145,9 @@ class PlannedMoves(FailoverComponent):
 
     def _first_standby(self, owned: OwnedRecord) -> GatewayInstance | None:
         """The first replica whose current copy would let it take the client over."""
-        takers = owned.takers()
+        standbys = owned.takers()
         return next(
-            (holder for holder in owned.record.replicas if holder in takers and self._is_fit(holder)), None
+            (holder for holder in owned.record.replicas if holder in standbys and self._is_fit(holder)), None
         )
 
     def _is_fit(self, holder: GatewayInstance) -> bool:

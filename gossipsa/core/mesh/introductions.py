@@ -42,7 +42,7 @@ REMEMBERED_MAX = 48
 _MS = 1_000_000
 _INTERVAL_NS = 100 * _MS
 _INTERVAL_MAX_NS = 5_000 * _MS
-_CALLED_AT_ONCE = 4
+_CONTACTED_AT_ONCE = 4
 _ONCE_CALLS_MAX = 256
 _ONCE_TRIES = 6
 _ANSWERS_PER_SECOND = 200
@@ -143,7 +143,7 @@ class Introductions:
         for endpoint in list(remembered)[:REMEMBERED_MAX]:
             wanted.setdefault(endpoint, CallKind.REMEMBERED)
         for index, (endpoint, kind) in enumerate(wanted.items()):
-            self._add(endpoint, kind, now_ns + index // _CALLED_AT_ONCE * _INTERVAL_NS)
+            self._add(endpoint, kind, now_ns + index // _CONTACTED_AT_ONCE * _INTERVAL_NS)
 
     def set_seeds(self, seeds: Iterable[Endpoint], *, now_ns: int) -> None:
         """Replace the seeds. Unchanged seeds keep their retry interval; new ones are contacted at once."""
@@ -156,7 +156,7 @@ class Introductions:
             elif call.kind is CallKind.SEED:
                 self._end(call)
         for index, endpoint in enumerate([seed for seed in wanted if seed not in self._calls]):
-            self._add(endpoint, CallKind.SEED, now_ns + index // _CALLED_AT_ONCE * _INTERVAL_NS)
+            self._add(endpoint, CallKind.SEED, now_ns + index // _CONTACTED_AT_ONCE * _INTERVAL_NS)
 
     def stop(self) -> None:
         """Stop contacting other gateways, for good."""

@@ -62,8 +62,8 @@ def encode_answer(knock: PinholeKeepalive, addresses: Iterable[IpAddress]) -> by
 
 def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]] | None:
     """Decode an answer into its keepalive and the standbys' addresses; None if `data` is not one."""
-    knock = _decode(data, is_answer=True)
-    if knock is None or len(data) < HEADER_BYTES + GENERIC_HEADER.size:
+    keepalive = _decode(data, is_answer=True)
+    if keepalive is None or len(data) < HEADER_BYTES + GENERIC_HEADER.size:
         return None
     first_type, _, length_bytes = GENERIC_HEADER.unpack_from(data, HEADER_BYTES)
     if length_bytes != len(data) - HEADER_BYTES:
@@ -79,7 +79,7 @@ def decode_answer(data: bytes) -> tuple[PinholeKeepalive, tuple[IpAddress, ...]]
                 addresses.append(_ADDRESS_TYPES[payload.type](payload.data))
             except ValueError:
                 return None
-    return knock, tuple(addresses)
+    return keepalive, tuple(addresses)
 
 
 def _header(knock: PinholeKeepalive, *, is_answer: bool, length_bytes: int) -> Header:

@@ -336,8 +336,8 @@ class Replicator:
         owned = self._owned.get(client)
         if owned is None or owned.record.state.ike_sa.spis != redirect.spis:
             return
-        obeyed = owned.record.obeyed
-        if obeyed is None or redirect.message_id >= obeyed.message_id:
+        confirmed = owned.record.obeyed
+        if confirmed is None or redirect.message_id >= confirmed.message_id:
             self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect))
 
     def raise_route_generation(self, client: ClientId, generation: int) -> bool:

@@ -109,7 +109,7 @@ class ReconnectTimer:
     def __init__(self, settings: SwimSettings, random: RandomSource) -> None:
         self._settings = settings
         self._random = random
-        self._called: GatewayName | None = None
+        self._last_contacted: GatewayName | None = None
         self._due_ns = 0
 
     def next_deadline_ns(self) -> int:
@@ -130,10 +130,12 @@ class ReconnectTimer:
         if self._random.random() * live >= CALLERS * len(failed):
             return None
         index = (
-            failed.index(self._called) + 1 if self._called in failed else self._random.randrange(len(failed))
+            failed.index(self._last_contacted) + 1
+            if self._last_contacted in failed
+            else self._random.randrange(len(failed))
         )
-        self._called = failed[index % len(failed)]
-        return self._called
+        self._last_contacted = failed[index % len(failed)]
+        return self._last_contacted
 
 
 RETURN_CALLS = 4
