@@ -100,9 +100,10 @@ def _clear(packet: bytes, wall_ns: int) -> ClearPacket | None:
     }:
         return None
     source, destination = (str(ip_address(address)) for address in addresses)
-    if protocol == socket.IPPROTO_ICMPV6 and body[0] in _ICMPV6_HOUSEKEEPING:
+    icmp_type = body[0] if body else None
+    if protocol == socket.IPPROTO_ICMPV6 and icmp_type in _ICMPV6_HOUSEKEEPING:
         return None
-    if (protocol, body[0]) in _ERRORS:
+    if (protocol, icmp_type) in _ERRORS:
         quoted = _clear(body[_ICMP_HEADER_BYTES:], wall_ns)
         return quoted and dataclasses.replace(quoted, quoted_by=f"{source} > {destination}")
     return ClearPacket(wall_ns=wall_ns, source=source, destination=destination, protocol=protocol)
