@@ -68,6 +68,8 @@ def kubernetes_pods(results: Path) -> dict[str, Any]:
         restarts_ns = time.time_ns()
         restarts = _restart_containers(lab, pods["a"], watched)
         restarted_ns = time.time_ns()
+        # A ping that is in flight at the power cut must not count as lost in the restarts.
+        time.sleep(1.0)
 
         before = lab.client_statuses()
         fault_ns = lab.power_cut("a")
