@@ -67,8 +67,8 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
     async def has_stored(host, count):
         return len(read_renewed(host.files.configuration.with_suffix(".state"))) == count
 
-    async def has_refused(host):
-        return "enrolment key expired" in host.events.getvalue()
+    async def has_logged(host, text):
+        return text in host.events.getvalue()
 
     async with trio.open_nursery() as nursery:
         seed, member, newcomer, thief = [(await nursery.start(_power_up, each, nursery))[0] for each in files]
@@ -76,7 +76,7 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
         await member.start()
         await until(partial(has_stored, seed, 1))
         await until(partial(has_stored, member, 1))
-        assert "gateway-enrolled" in seed.events.getvalue()
+        await until(partial(has_logged, seed, "gateway-enrolled"))
         await member.stop()
         await seed.stop()
 
@@ -84,7 +84,7 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
         monkeypatch.setattr(time, "time", lambda: now() + 2 * DAY_S)
         for host in (seed, member, newcomer, thief):
             await host.start()
-        await until(partial(has_refused, seed))
+        await until(partial(has_logged, seed, "enrolment key expired"))
         await until(partial(sees, newcomer, seed, member))
         await until(partial(sees, seed, member, newcomer))
         assert thief.files.name not in await member.members()
