@@ -50,7 +50,7 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
         "examples/monitoring/dashboard.json",
     }
     assert wanted - documents == set()
-    programs = {"examples/addresses/aws.py", "examples/addresses/hetzner.py"}
+    programs = {"examples/addresses/aws.py", "examples/addresses/hetzner.py", "examples/visit_counter.py"}
     assert {name for name in documents if name.endswith(".py")} == programs
 
 

@@ -87,6 +87,9 @@ def translated(value: Any, to: str) -> Any:
     """The same value, of the classes of the other package."""
     if isinstance(value, msgspec.Struct):
         kind, fields = _fields(type(value), to)
+        if to != _OURS and getattr(value, "return_interval_ns", None) == 0:
+            # Earlier releases always pace a failback, so they keep their own default.
+            fields = tuple(name for name in fields if name != "return_interval_ns")
         return kind(**{name: translated(getattr(value, name), to) for name in fields})
     if isinstance(value, tuple | list | frozenset):
         return type(value)(translated(item, to) for item in value)
