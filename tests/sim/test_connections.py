@@ -9,6 +9,8 @@ import pytest
 from sim.checkers import Patience, watch
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
+from sim.schedule import parse_schedule
+from sim.standard import run_schedule
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 CLIENT = "c1"
@@ -53,6 +55,16 @@ def test_client_that_cannot_be_called_and_connects_to_the_taker_stays_served(
 
     cluster = _run(after_ms, sites=sites, script=script)
     _is_served_at("g2", cluster)
+
+
+def test_release_after_a_restart_keeps_the_policies_of_a_connection_not_yet_reported() -> None:
+    """g4 releases the old record of c4 before its IKE daemon has reported the connection that it has."""
+    schedule = parse_schedule(
+        "g5 c4; 0 divide g5,c2|g1,g2,g3,g4,c1,c3,c4 +5425; 12 reconnect c4 g1; 384 burst c3 56142809; "
+        "1471 rekey c3 esp; 2342 crash g2 +3137; 3309 leave g4 +2090; 3694 rekey c3 ike; "
+        "7169 crash g4 +4024; 7205 crash g5 +1688"
+    )
+    assert run_schedule(schedule, 8100070).violation is None
 
 
 def _is_served_at(gateway: str, cluster: Cluster) -> None:

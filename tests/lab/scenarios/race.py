@@ -123,11 +123,13 @@ def _crowd(results: Path, kind: ClientKind) -> dict[str, Any]:
         Crowd(clients, of=owner, at=kind.gateway_address(owner)) as crowd,
     ):
         lab.start_gateways()
-        lab.gateways["a"].kill()
         # Invented clients cannot rekey.
         lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
+        lab.gateways["a"].kill()
         crowd.connect(lab.nodes["a"], kernel="xfrm" if kind.service else "memory")
         _await(lambda: _summary(lab, "a")["copies"].get("2", 0) >= clients, "copies")
+        if kind.service:
+            lab.wait_until_held("a", by="a", timeout_s=30)
         time.sleep(3)
         sample = range(0, clients, clients // _SAMPLE)
         with crowd.pinging(sample, interval_s=_SAMPLE_INTERVAL_S):
