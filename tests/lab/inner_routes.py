@@ -25,6 +25,7 @@ _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
 _RTMGRP_ROUTES = 0x40 | 0x400
 """Of IPv4 and of IPv6."""
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY, _RTA_PREFSRC = 1, 4, 5, 6, 7
+_SO_RCVBUFFORCE = 33
 _NLMSG = struct.Struct("=IHHII")
 # linux/rtnetlink.h, struct rtmsg: family, destination and source bits, tos, table, protocol, scope, type,
 # flags.
@@ -141,6 +142,8 @@ class InnerRoutes:
 
 def _route_socket(groups: int) -> socket.socket:
     route_socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+    # A large takeover adds routes faster than this thread reads them.
+    route_socket.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 32 << 20)
     route_socket.bind((0, groups))
     return route_socket
 
