@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
+from examples.observer.observer import Observer
 from examples.observer.sessions import FRAME
 from gossipsa.wire.codec import encode
 from gossipsa.wire.trust import RevokedName, sign_trust_list
 from tests.authorities import AUTHORITY, TRUST
-from tests.observer.network import Network, all_see, seen
+from tests.observer.network import Network, acquaintances, all_see, seen
+from tests.wire.test_enrolment_key import enrolled
 
 FOUR = dict.fromkeys("abcd", "alive")
 
@@ -114,3 +116,19 @@ def test_member_that_dies_just_after_the_join_is_declared_dead() -> None:
     network.kill(victim)
     network.run(10)
     assert all_see(others, {"a": "alive", "b": "alive", "c": "failed"})
+
+
+def test_restarted_seed_learns_the_mesh_from_its_members() -> None:
+    network = Network()
+    a, b, c = (network.start(name) for name in "abc")
+    network.run(3)
+    place = next(iter(network.hosts))
+    network.kill(a)
+    network.run(6)
+    again = network.hosts[place] = Observer(acquaintances("a"), own=place, seeds=())
+    network.run(6)
+    assert all_see((again, b, c), dict.fromkeys("abc", "alive"))
+
+
+def test_enrolled_identity_is_ignored_without_dropping_its_packet() -> None:
+    assert acquaintances("a").meet(enrolled("vpn-1")) is None

@@ -64,6 +64,6 @@ def test_timers_are_the_defaults_of_the_daemon() -> None:
 def test_cited_sections_exist() -> None:
     text = PAGE.read_text()
     sections = set(re.findall(r"^#+ ([\d.]+)\. ", text, re.MULTILINE))
-    observer = (file.read_text() for file in (PAGE.parents[2] / "examples/observer/standby").glob("*.py"))
+    observer = (file.read_text() for file in (PAGE.parents[2] / "examples/observer").rglob("*.py"))
     citing = re.sub(r"RFC\s\d+\ssection", "", "".join((text, *observer)))
     assert set(re.findall(r"[Ss]ection\s(\d+(?:\.\d+)?)", citing)) <= sections
