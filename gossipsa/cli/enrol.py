@@ -58,24 +58,23 @@ def _enrol(options: argparse.Namespace) -> None:
     key, now_s = read_enrolment_key(options.key), int(time.time())
     labels = wanted_labels(options)
     present, trust = _membership(options.config, key, now_s=now_s)
-    if present is not None and (present.name, present.site, present.zone) != labels:
-        if not isinstance(present, EnrolledIdentity):
-            raise ConfigurationError(
-                f"the authority has admitted this gateway as {present.name}, and an enrolment key cannot "
-                "change its name, site or zone. Use `gossipsa init`, `authority admit` and `join`"
-            )
-    elif present is not None and not _extends(key, present, trust, now_s=now_s):
-        is_changed = configure_host(options)
-        _start(options, key, present, trust, is_reconfigured=is_changed)
+    has_labels = present is not None and (present.name, present.site, present.zone) == labels
+    if present is not None and has_labels and not _extends(key, present, trust, now_s=now_s):
+        _start(options, key, present, trust, is_reconfigured=configure_host(options))
         return
+    if present is not None and not isinstance(present, EnrolledIdentity):
+        raise ConfigurationError(
+            f"the authority has admitted this gateway as {present.name}, and an enrolment key cannot "
+            "change its name, site or zone. Use `gossipsa init`, `authority admit` and `join`"
+        )
     if (obstacle := _obstacle(key, trust, labels.name, now_s=now_s)) is not None:
         raise ConfigurationError(obstacle)
-    is_changed = configure_host(options)
+    is_reconfigured = configure_host(options)
+    keys = _gateway_keys(load_configuration(options.config), trust)
     # The later identity wins, and the authority's clock may be ahead of this host's.
     begin_s = max(now_s, key.grant.delegation.issued_s, present.not_before_s + 1 if present else 0)
-    keys = _gateway_keys(load_configuration(options.config))
     identity = enrol(key, keys, name=labels.name, site=labels.site, zone=labels.zone, now_s=begin_s)
-    _start(options, key, identity, trust, is_reconfigured=is_changed)
+    _start(options, key, identity, trust, is_reconfigured=is_reconfigured)
 
 
 def _membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIdentity | None, TrustList]:
@@ -136,11 +135,21 @@ def _obstacle(key: EnrolmentKey, trust: TrustList, name: str, *, now_s: int) -> 
     return None
 
 
-def _gateway_keys(configuration: Configuration) -> GatewayKeys:
-    if not configuration.private_key_file.exists():
-        write_gateway_key(configuration.private_key_file, os.urandom(SEED_BYTES))
-        advise(f"created {configuration.private_key_file}; never copy it to another host, or into an image")
-    return read_gateway_keys(configuration.private_key_file)
+def _gateway_keys(configuration: Configuration, trust: TrustList) -> GatewayKeys:
+    """Return this gateway's keys, which are created if they are missing or their identity was revoked.
+
+    A new identity for a stolen private key would readmit the thief, because identities are public.
+    """
+    file = configuration.private_key_file
+    if file.exists() and configuration.identity_file.exists():
+        former = newest_identity(read_identity(configuration.identity_file), configuration.state_directory)
+        if trust.is_revoked(former) and read_gateway_keys(file).signing.public == former.signing_key:
+            file.unlink()
+            advise(f"deleted {file}, because the mesh identity for this private key was revoked")
+    if not file.exists():
+        write_gateway_key(file, os.urandom(SEED_BYTES))
+        advise(f"created {file}; never copy it to another host, or into an image")
+    return read_gateway_keys(file)
 
 
 def _start(

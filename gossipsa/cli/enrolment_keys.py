@@ -73,9 +73,11 @@ def create_enrolment_key(options: argparse.Namespace) -> None:
     check_days(options.days)
     if not 0 < options.hours <= HOURS_MAX:
         raise ConfigurationError(f"--hours is {options.hours:g}, but must be above 0 and at most {HOURS_MAX}")
+    if options.if_missing and options.out is None:
+        raise ConfigurationError("--if-missing needs --out FILE, in which to look for an existing key")
     gateways_max = _gateways_max(options.name, options.max_gateways)
     trust, now_s = read_own_trust_list(options.trust), int(time.time())
-    if options.if_missing and options.out is not None and options.out.exists():
+    if options.if_missing and options.out.exists():
         grant = read_enrolment_key(options.out).grant
         if not is_granted(grant, trust):
             raise ConfigurationError(f"{options.out}: is a key of another mesh. Use another path")

@@ -20,6 +20,7 @@ from gossipsa.wire.enrolment import SEEDS_MAX, EnrolmentError, SeedText, seed_na
 from gossipsa.wire.gateway_keys import GatewayKeys
 from gossipsa.wire.identity import (
     IDENTITY_BYTES_MAX,
+    PATTERNS_MAX,
     Delegation,
     EnrolledIdentity,
     IdentityError,
@@ -28,6 +29,7 @@ from gossipsa.wire.identity import (
     UnixSeconds,
     delegation_statement,
     identity_statement,
+    is_printable,
 )
 from gossipsa.wire.signing import SIGNATURE_BYTES, SIGNING_KEY_BYTES, Domain, SigningKey, is_signed
 from gossipsa.wire.trust import TrustList, decode_trust_list
@@ -87,11 +89,7 @@ def make_enrolment_key(
         AuthorityError: the authority is not in the trust list, or a limit is invalid.
     """
     check_trusted(trust, authority)
-    if len(encode(names)) > NAMES_BYTES_MAX:
-        raise AuthorityError(
-            f"the names take {len(encode(names))} bytes, but only {NAMES_BYTES_MAX} fit into an identity; "
-            "use a pattern such as 'vpn-*', or create several keys"
-        )
+    _check_names(names)
     public = SigningKey.from_seed(seed).public
     try:
         unsigned = msgspec.convert(
@@ -109,6 +107,20 @@ def make_enrolment_key(
         seeds=tuple(each for each in distinct if isinstance(each, Endpoint))[:SEEDS_MAX],
         seed_names=tuple(str(each) for each in distinct if isinstance(each, SeedName))[:SEEDS_MAX],
     )
+
+
+def _check_names(names: Sequence[str]) -> None:
+    if len(names) > PATTERNS_MAX or len(encode(names)) > NAMES_BYTES_MAX:
+        raise AuthorityError(
+            f"there are {len(names)} names of {len(encode(names))} bytes in total, but a key can have only "
+            f"{PATTERNS_MAX} of {NAMES_BYTES_MAX} bytes; use a pattern such as 'vpn-*', or several keys"
+        )
+    for name in names:
+        if not 0 < len(name) <= 64 or not is_printable(name):
+            raise AuthorityError(
+                f"{name!r} is not a valid name; use 1 to 64 printable characters, without leading or "
+                "trailing spaces"
+            )
 
 
 def decode_enrolment_key(data: bytes) -> EnrolmentKey:

@@ -24,6 +24,8 @@ IDENTITY_BYTES_MAX = 512
 SERIAL_BYTES = 8
 ENROLLED_MAX = 4_096
 """The most gateways that one enrolment key can allow."""
+PATTERNS_MAX = 16
+"""The most name patterns that one enrolment key can have."""
 UNIX_S_MAX = 1 << 40
 """About 35,000 years after 1970."""
 
@@ -106,7 +108,7 @@ class Delegation(Value, frozen=True):
 
     key: SigningPublic
     """The public half of the enrolment key."""
-    names: Annotated[tuple[Label, ...], Meta(min_length=1, max_length=16)]
+    names: Annotated[tuple[Label, ...], Meta(min_length=1, max_length=PATTERNS_MAX)]
     """Shell patterns, of which a gateway's name must match one."""
     gateways_max: Annotated[int, Meta(ge=1, le=ENROLLED_MAX)]
     issued_s: UnixSeconds

@@ -74,6 +74,19 @@ def test_unusable_key_is_refused_before_anything_is_written(operator, wait_days)
     assert not any(operator.config(name).parent.exists() for name in ("mail", "vpn-1"))
 
 
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        (["--name", ""], "'' is not a valid name"),
+        ([f"--name={number}" for number in range(17)], "there are 17 names"),
+        (["--name", "a", "--if-missing"], "--if-missing needs --out"),
+    ],
+)
+def test_invalid_options_for_a_key_are_explained(operator, options, error):
+    assert operator.type("authority", "enrolment-key", *operator.authority, *options) != 0
+    assert error in operator.said
+
+
 def test_newer_key_renews_and_older_key_does_not(operator, wait_days):
     first = create_key(operator, "first", "--hours", "100")
     assert enrol(operator, first) == 0
@@ -85,6 +98,17 @@ def test_newer_key_renews_and_older_key_does_not(operator, wait_days):
     assert renewed.renews(former)
     assert enrol(operator, first) == 0
     assert read_identity(file) == renewed
+
+
+def test_revoked_gateway_enrols_again_only_with_a_new_private_key(operator, wait_days):
+    assert enrol(operator, create_key(operator, "first")) == 0
+    file = operator.config("vpn-1").with_name("identity")
+    former = read_identity(file)
+    assert operator.type("authority", "revoke", *operator.authority, "--name", "vpn-1") == 0, operator.said
+    wait_days(1)
+    assert enrol(operator, create_key(operator, "second")) == 0, operator.said
+    assert not read_identity(file).has_keys_of(former)
+    assert load_configuration(operator.config("vpn-1")).keyring(unix_s=int(time.time())).name == "vpn-1"
 
 
 def test_renewal_by_the_authority_outlives_the_key(operator, pipe):
