@@ -80,6 +80,12 @@ class SimulatedKernelAdapter:
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._change(Operation.UNBLOCK_OUTBOUND, self._kernel.unblock_outbound, blocks)
 
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._change(Operation.BLOCK_INBOUND, self._kernel.block_inbound, blocks)
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._change(Operation.UNBLOCK_INBOUND, self._kernel.unblock_inbound, blocks)
+
     async def blocked_traffic(self) -> BlockedTraffic:
         await self._begin("list blocks")
         return self._kernel.blocked_traffic()

@@ -22,11 +22,11 @@ class Procedure(NamedTuple):
 
 PROCEDURES: Mapping[str, Procedure] = MappingProxyType(
     {
-        "install": Procedure(effects.InstallClient, 5),
+        "install": Procedure(effects.InstallClient, 7),
         "activate": Procedure(effects.ActivateClient, 4),
         "remove": Procedure(effects.RemoveClient, 6),
-        "restore": Procedure(effects.RestoreClient, 10),
-        "import": Procedure(ImportDeferred, 9),
+        "restore": Procedure(effects.RestoreClient, 11),
+        "import": Procedure(ImportDeferred, 10),
         "renumber": Procedure(effects.MoveNumbers, 5),
     }
 )

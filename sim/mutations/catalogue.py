@@ -189,7 +189,7 @@ MUTATIONS = (
     Mutation(
         name="unfinished_import_adopted",
         summary="a restarted gossipsa unblocks SAs whose numbers were never set",
-        where="g2 c1; 0 interrupt any restore 7 kill +200; 100 charon g1 +100",
+        where="g2 c1; 0 interrupt any restore 8 kill +200; 100 charon g1 +100",
         checker="NumbersAreUsedOnce",
         plant=lambda: planted(make_driver=drivers.AdoptsUnfinishedImports),
     ),
@@ -210,9 +210,16 @@ MUTATIONS = (
     Mutation(
         name="failed_import_unblocked",
         summary="a client is unblocked after a deferred import that did not set its numbers",
-        where="g2 c1; 0 defer 1000; 0 interrupt any import 7 fail; 100 crash g1 +5000",
+        where="g2 c1; 0 defer 1000; 0 interrupt any import 8 fail; 100 crash g1 +5000",
         checker="NumbersAreUsedOnce",
         plant=lambda: planted(make_driver=drivers.ResumesAfterFailedImport),
+    ),
+    Mutation(
+        name="inbound_not_blocked",
+        summary="the IKE daemon's inbound SAs deliver packets before their replay windows are set",
+        where="g2 c1; 0 defer 1000; 0 interrupt any import 7 kill +3000; 100 crash g1 +4000; 2500 replay c1",
+        checker="NoReplayBeyondBound",
+        plant=lambda: planted(make_driver=drivers.InboundUnblocked),
     ),
     Mutation(
         name="answer_not_awaited",

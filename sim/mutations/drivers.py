@@ -126,6 +126,16 @@ class ImportsUnblocked(Driver):
     backends_class = _Backends
 
 
+class InboundUnblocked(Driver):
+    """Blocks only outbound traffic while the IKE daemon imports a client."""
+
+    class _Backends(Backends):
+        async def block_inbound(self, clients: Iterable[ClientId]) -> Reasons:
+            return {}
+
+    backends_class = _Backends
+
+
 class ResumesAfterFailedImport(Driver):
     """Unblocks a client whose deferred import has failed, and leaves the IKE daemon's SAs in place."""
 

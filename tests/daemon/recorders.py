@@ -164,6 +164,12 @@ class RecordingKernel:
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._record("unblock", self.sad.unblock_outbound, blocks)  # type: ignore[no-any-return]
 
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._record("block_inbound", self.sad.block_inbound, blocks)  # type: ignore[no-any-return]
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._record("unblock_inbound", self.sad.unblock_inbound, blocks)  # type: ignore[no-any-return]
+
     async def blocked_traffic(self) -> BlockedTraffic:
         await trio.lowlevel.checkpoint()
         return self.sad.blocked_traffic()

@@ -32,6 +32,6 @@ def test_restarted_gossipsa_adopts_a_client_that_only_the_kernel_carries() -> No
 
 @pytest.mark.long
 def test_client_of_a_service_address_is_taken_back_after_an_interrupted_import() -> None:
-    fault = "0 interrupt any import 4 kill +300"
+    fault = "0 interrupt any import 5 kill +300"
     events = _events(f"g3 c9; 0 service lan; 0 defer 4000; {fault}; 100 crash g1 +9000", seed=4)
     assert events["interrupted"] == events["no-lane"] == 1

@@ -18,9 +18,9 @@ _CAUSES = {
 }
 """Faults that make a procedure run."""
 _QUICK = {
-    ("import", 6, "charon"),
-    ("restore", 7, "kill"),
-    ("install", 4, "charon"),
+    ("import", 7, "charon"),
+    ("restore", 8, "kill"),
+    ("install", 5, "charon"),
     ("activate", 3, "fail"),
     ("remove", 3, "crash"),
 }
@@ -40,3 +40,20 @@ def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, faul
     outcome = run_schedule(parse_schedule(schedule), 1)
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
     assert outcome.cluster.trace.counts["interrupted"] == 1, "the procedure did not reach this step"
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        "0 interrupt any import 7 kill +3000; 0 defer 1000; 100 crash g1 +4000",
+        pytest.param("0 interrupt any restore 8 kill +3000; 100 charon g1 +100", marks=pytest.mark.long),
+        pytest.param(
+            "0 service lan; 0 interrupt any install 5 kill +3000; 100 crash g1 +4000",
+            marks=pytest.mark.long,
+        ),
+    ],
+)
+def test_sas_without_a_replay_window_deliver_nothing_while_gossipsa_is_down(faults: str) -> None:
+    outcome = run_schedule(parse_schedule(f"g2 c1; {faults}; 2500 replay c1"), 1)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    assert outcome.cluster.trace.counts["interrupted"] == 1

@@ -282,6 +282,28 @@ class Backends:
                 self._blocks.take(client, of_client)
             return await self.for_traffic(self.kernel.block_outbound, own)
 
+    async def block_inbound(self, clients: Iterable[ClientId]) -> Reasons:
+        """Extend the clients' blocks to inbound traffic, until `unblock_inbound` or `unblock`.
+
+        The IKE daemon's inbound SAs start with an empty replay window. Until gossipsa sets it, they accept
+        every packet that the client has ever sent under their keys.
+        """
+        async with self._changing_blocks:
+            own = {client: self._blocks.of(client) for client in clients}
+            return await self.for_traffic(self.kernel.block_inbound, own)
+
+    async def unblock_inbound(self, clients: Collection[ClientId]) -> None:
+        """Let inbound traffic pass, unless another import shares the block. `unblock` repeats a failure."""
+        async with self._changing_blocks:
+            others = self._unfenced.keys() - set(clients)
+            free = [
+                block_of(pair)
+                for client in clients
+                for pair in self._blocks.of(client)
+                if others.isdisjoint(self._blocks.users_of(pair)) and not self._is_pinned(pair)
+            ]
+            await self.call(self.kernel.unblock_inbound, free)
+
     def expect_blocks(self, client: ClientId, blocks: Iterable[Pair]) -> None:
         """Record blocks that an earlier instance may have left, so that `unblock` removes them."""
         self._blocks.take(client, blocks)

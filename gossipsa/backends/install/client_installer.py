@@ -169,7 +169,8 @@ class ClientInstaller:
         """Let the IKE daemon install blocked clients, then set the limits and numbers of their SAs."""
         backends, kernel = self._backends, self._backends.kernel
         imports = {client: ImportClient(client=client, state=state) for client, state in states.items()}
-        reasons = await backends.ask_ike(backends.ike.import_clients, imports)
+        reasons = await backends.block_inbound(states)
+        reasons |= await backends.ask_ike(backends.ike.import_clients, without(imports, reasons))
         reasons |= await self.await_sas(without(states, reasons))
         # Routes can be checked only now, because the SAs determine the interface.
         reasons |= await backends.check_routes(without(states, reasons))
@@ -179,6 +180,8 @@ class ClientInstaller:
             kernel.set_packet_limits, only(limits, without(states, reasons))
         )
         reasons |= await backends.for_clients(kernel.set_numbers, only(numbers, without(states, reasons)))
+        # The client may send before the activation, at a service address or just after its response.
+        await backends.unblock_inbound(without(states, reasons))
         return reasons
 
     async def await_sas(self, states: States) -> Reasons:

@@ -65,6 +65,7 @@ class ClientKeeper:
         blocks, reasons = blocks_of(without(states, unready))
         reasons |= unready
         reasons |= await self._backends.block(blocks)
+        reasons |= await self._backends.block_inbound(without(blocks, reasons))
         untouched = dict.fromkeys(blocks)
         lost: Reasons = {}
         with self._backends.unfenced(blocks):

@@ -144,6 +144,7 @@ class DeferredImports:
             self._clients[client].stays_blocked = backends.is_blocking(client)
         backends.mark_unfenced(flowing)
         blocked = without(flowing, await backends.block(blocks_of(flowing)[0]))
+        blocked = without(blocked, await backends.block_inbound(blocked))
         with suppress(KernelError):
             sas = await backends.kernel_sas_of([sa_id for each in blocked.values() for sa_id in sa_ids(each)])
             for client, state in blocked.items():
@@ -157,6 +158,7 @@ class DeferredImports:
         unblocked = [client for client in clients if not self._clients[client].stays_blocked]
         for client, reason in (await self._backends.unblock(unblocked)).items():
             self._report(Report(event="unblock-refused", client=client, detail=reason))
+        await self._backends.unblock_inbound(clients)
 
     async def _abandon(self, states: States) -> None:
         """Delete what a failed import has installed, and remember the packets that its SAs received."""

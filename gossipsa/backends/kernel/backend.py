@@ -197,7 +197,13 @@ class Kernel(Protocol):
         """Add block policies that override the IKE daemon's. An existing block counts as added."""
 
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        """Delete block policies. A block that is already gone counts as deleted."""
+        """Delete blocks in both directions. A block that is already gone counts as deleted."""
+
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Extend existing blocks to the opposite direction. Inbound SAs still note what they decrypt."""
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Undo `block_inbound` only."""
 
     async def blocked_traffic(self) -> BlockedTraffic:
         """Return the block policies, including those of earlier instances. Raises KernelError."""

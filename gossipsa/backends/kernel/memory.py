@@ -135,6 +135,12 @@ class MemoryKernel:
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.unblock_outbound(blocks))
 
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.block_inbound(blocks))
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.unblock_inbound(blocks))
+
     async def blocked_traffic(self) -> BlockedTraffic:
         await trio.lowlevel.checkpoint()
         return self.sad.blocked_traffic()

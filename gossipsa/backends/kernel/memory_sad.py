@@ -9,7 +9,7 @@ on which gossipsa relies:
   caps the sequence number.
 - The soft limit emits one event. Setting the limits again rearms it.
 - Sequence numbers never wrap. After the last one, packets are dropped and the SA remains.
-- A block overrides every other outbound policy.
+- A block overrides every other policy. Inbound policies apply after the SA has updated its replay window.
 """
 
 from __future__ import annotations
@@ -66,6 +66,8 @@ class Operation(Enum):
     DELETE_SAS = "delete SA"
     BLOCK_OUTBOUND = "block"
     UNBLOCK_OUTBOUND = "unblock"
+    BLOCK_INBOUND = "block inbound"
+    UNBLOCK_INBOUND = "unblock inbound"
     DELETE_OUTBOUND_POLICIES = "delete policies"
     ADD_ROUTES = "add route"
     DELETE_ROUTES = "delete route"
@@ -81,6 +83,7 @@ class InboundDrop(Enum):
     SEQUENCE_ERROR = "InStateSeqError"
     """A replay, or too old."""
     EXPIRED = "InStateExpired"
+    BLOCKED = "InPolBlock"
 
 
 class Sealed(msgspec.Struct, frozen=True, gc=False):
@@ -144,6 +147,7 @@ class MemorySad:
         """The newest SA with each SPI. A fast path that avoids hashing the address."""
         self._policies: dict[Prefix, list[SaId]] = {}
         self._blocked: NetworkIndex[OutboundBlock] = NetworkIndex()
+        self._blocked_inbound: NetworkIndex[OutboundBlock] = NetworkIndex()
         self._routes: dict[Destination, int] = {}
         self._limit_events: deque[SaExpireEvent] = deque(maxlen=_LIMIT_EVENTS_MAX)
         self._refusals: dict[Operation, deque[int]] = {operation: deque() for operation in Operation}
@@ -177,6 +181,12 @@ class MemorySad:
 
     def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return self._each(Operation.UNBLOCK_OUTBOUND, blocks, self._unblock)
+
+    def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return self._each(Operation.BLOCK_INBOUND, blocks, self._block_inbound)
+
+    def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return self._each(Operation.UNBLOCK_INBOUND, blocks, self._unblock_inbound)
 
     def blocked_traffic(self) -> BlockedTraffic:
         return frozenset(
@@ -278,10 +288,11 @@ class MemorySad:
             return InboundDrop.PROTOCOL_ERROR
         sa.window = window.follow() if is_next else window.accept(sequence)
         sa.packets += 1
-        if source is not None and sequence > window.top_sequence and sa.new.reverse is not None:
-            reverse = self._sas.get(sa.new.reverse)
-            if reverse is not None:
+        if sa.new.reverse is not None and (reverse := self._sas.get(sa.new.reverse)) is not None:
+            if source is not None and sequence > window.top_sequence:
                 reverse.endpoint = source
+            if any(map(self._blocked_inbound.overlapping, reverse.towards)):
+                return InboundDrop.BLOCKED
         return OpenedPacket(sa.new.id, sequence, next_header, payload)
 
     def reverse_of(self, sa_id: SaId) -> SaId | None:
@@ -390,6 +401,15 @@ class MemorySad:
     def _unblock(self, block: OutboundBlock) -> None:
         for network in map(covering_prefix, block.destinations):
             self._blocked.remove(network, block)
+        self._unblock_inbound(block)
+
+    def _block_inbound(self, block: OutboundBlock) -> None:
+        for network in map(covering_prefix, block.destinations):
+            self._blocked_inbound.add(network, block)
+
+    def _unblock_inbound(self, block: OutboundBlock) -> None:
+        for network in map(covering_prefix, block.destinations):
+            self._blocked_inbound.remove(network, block)
 
     def _delete_policies(self, towards: OutboundBlock) -> None:
         for network in map(covering_prefix, towards.destinations):

@@ -49,10 +49,12 @@ async def test_installed_client_is_fenced_and_silent() -> None:
     assert answers == (ClientInstalled(client=client, epoch=EPOCH),)
     assert bench.kernel.calls == [
         "block",
+        "block_inbound",
         "import",
         "add_sas",
         "set_packet_limits",
         "set_numbers",
+        "unblock_inbound",
     ]
     assert bench.escaped(state) == []
     assert bench.outbound(state).sent == FIRST - 1
@@ -133,6 +135,7 @@ async def test_unblock_is_retried_twice_if_the_kernel_is_short_of_memory(failure
 
 REFUSED_STEPS = {
     "block": lambda bench: bench.sad.refuse_next(Operation.BLOCK_OUTBOUND, errno.ENOMEM),
+    "block inbound": lambda bench: bench.sad.refuse_next(Operation.BLOCK_INBOUND, errno.ENOMEM),
     "import": lambda bench: bench.ike.refuses.add("import"),
     "outbound SA": lambda bench: bench.sad.refuse_next(Operation.ADD_SAS, errno.EEXIST),
     "packet limit": lambda bench: bench.sad.refuse_next(Operation.SET_PACKET_LIMITS, errno.ESRCH),

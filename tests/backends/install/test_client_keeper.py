@@ -45,6 +45,7 @@ async def test_restored_client_goes_on_above_every_number_that_it_used() -> None
     assert bench.kernel.calls == [
         "await_configured",
         "block",
+        "block_inbound",
         "delete_policies",
         "delete_sas",
         "import",

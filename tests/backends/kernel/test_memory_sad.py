@@ -164,6 +164,8 @@ OPERATIONS = {
     Operation.DELETE_SAS: lambda sad: sad.delete_sas([OUT, OUT]),
     Operation.BLOCK_OUTBOUND: lambda sad: sad.block_outbound([OutboundBlock(TO_INNER)] * 2),
     Operation.UNBLOCK_OUTBOUND: lambda sad: sad.unblock_outbound([OutboundBlock(TO_INNER)] * 2),
+    Operation.BLOCK_INBOUND: lambda sad: sad.block_inbound([OutboundBlock(TO_INNER)] * 2),
+    Operation.UNBLOCK_INBOUND: lambda sad: sad.unblock_inbound([OutboundBlock(TO_INNER)] * 2),
     Operation.DELETE_OUTBOUND_POLICIES: lambda sad: sad.delete_outbound_policies(
         [OutboundBlock(TO_INNER)] * 2
     ),

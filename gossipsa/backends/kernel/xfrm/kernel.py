@@ -210,6 +210,12 @@ class XfrmKernel:
     async def unblock_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._policies.unblock(blocks)
 
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._policies.block_inbound(blocks)
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        return await self._policies.unblock_inbound(blocks)
+
     async def blocked_traffic(self) -> BlockedTraffic:
         return await self._policies.blocked_traffic()
 

@@ -12,6 +12,7 @@ import errno
 import ipaddress
 import struct
 from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from itertools import product
 from typing import Any, NamedTuple
 
 from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
@@ -53,6 +54,8 @@ _USER = struct.Struct("=I")
 _USER_OFFSET = SELECTOR.size - _USER.size
 _INFO_BYTES = UserPolicyInfoField.layout.size
 _ANY: tuple[Network, ...] = (ipaddress.IPv4Network("0.0.0.0/0"), ipaddress.IPv6Network("::/0"))
+_INBOUND = (Direction.IN, Direction.FORWARD)
+_GONE = (errno.ENOENT, errno.ESRCH)
 
 
 class PolicyRecord(NamedTuple):
@@ -91,10 +94,14 @@ class Policies:
         self._interface_ids = dict.fromkeys(interface_ids)
         self._left_wide: dict[Network, dict[Selector, None]] = {}
         """Leftover blocks that match any source, as older releases created them, by destination."""
+        self._inbound: set[Selector] = set()
+        """The selectors of the inbound blocks that may exist. Most blocks have none."""
         for record in left:
             if record.selector.user == BLOCK_USER:
                 self._interface_ids[record.interface_id] = None
-                if record.selector.source_prefix_bits == 0:
+                if record.direction != Direction.OUT:
+                    self._inbound.add(record.selector)
+                elif record.selector.source_prefix_bits == 0:
                     self._left_wide.setdefault(remote_network(record), {})[record.selector] = None
 
     @property
@@ -121,18 +128,53 @@ class Policies:
         ]
         return await self._execute(messages, blocks, "cannot block traffic to", done=(errno.EEXIST,))
 
+    async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Add block policies for the opposite direction."""
+        selectors = [list(map(_mirrored, block_selectors(block))) async for block in paced(blocks)]
+        self._inbound.update(*selectors)
+        messages = [
+            [
+                encode_block(selector, priority=self._priority, interface_id=interface_id, direction=way)
+                for selector, way, interface_id in product(of_block, _INBOUND, self._interface_ids)
+            ]
+            async for of_block in paced(selectors)
+        ]
+        return await self._execute(messages, blocks, "cannot block traffic from", done=(errno.EEXIST,))
+
     async def unblock(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Delete blocks in both directions. An outbound block stays if its inbound one does."""
+        inbound = await self.unblock_inbound(blocks)
         messages = [
             [
                 encode_unblock(selector, interface_id=interface_id)
-                for selector in (*block_selectors(block), *self._take_left(block))
+                for selector in (() if refusal else (*block_selectors(block), *self._take_left(block)))
                 for interface_id in self._interface_ids
             ]
+            async for block, refusal in paced(list(zip(blocks, inbound, strict=True)))
+        ]
+        outbound = await self._execute(messages, blocks, "cannot unblock traffic to", done=_GONE)
+        return tuple(first or second for first, second in zip(inbound, outbound, strict=True))
+
+    async def unblock_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+        """Delete what `block_inbound` has added, in this instance or an earlier one."""
+        if not self._inbound:
+            return (None,) * len(blocks)
+        selectors = [
+            self._inbound.intersection(map(_mirrored, block_selectors(block)))
             async for block in paced(blocks)
         ]
-        return await self._execute(
-            messages, blocks, "cannot unblock traffic to", done=(errno.ENOENT, errno.ESRCH)
-        )
+        messages = [
+            [
+                encode_unblock(selector, interface_id=interface_id, direction=way)
+                for selector, way, interface_id in product(of_block, _INBOUND, self._interface_ids)
+            ]
+            async for of_block in paced(selectors)
+        ]
+        answers = await self._execute(messages, blocks, "cannot unblock traffic from", done=_GONE)
+        for of_block, answer in zip(selectors, answers, strict=True):
+            if answer is None:
+                self._inbound -= of_block
+        return answers
 
     async def blocked_traffic(self) -> BlockedTraffic:
         """List the block policies. Raises KernelError."""
@@ -146,7 +188,7 @@ class Policies:
                     prefix_of(local_network(record)) if record.selector.source_prefix_bits else None,
                 )
                 async for record in paced(own)
-                if record.selector.user == BLOCK_USER
+                if record.selector.user == BLOCK_USER and record.direction == Direction.OUT
             ]
         )
 
@@ -186,9 +228,7 @@ class Policies:
             present = {sa.id for sa in await find_sas(named)}
             records = [_unused(group, present) for group in records]
         messages = [list(map(encode_delete, group)) async for group in paced(records)]
-        answers = await self._execute(
-            messages, towards, "cannot delete the policies for", done=(errno.ENOENT, errno.ESRCH)
-        )
+        answers = await self._execute(messages, towards, "cannot delete the policies for", done=_GONE)
         for group, answer in zip(records, answers, strict=True):
             for record in group if answer is None else ():
                 deleted(record)
@@ -246,6 +286,15 @@ def block_selectors(block: OutboundBlock) -> list[Selector]:
     return drop_selectors(destinations, dict.fromkeys(map(covering_network, block.sources)), user=BLOCK_USER)
 
 
+def _mirrored(selector: Selector) -> Selector:
+    return selector._replace(
+        destination=selector.source,
+        source=selector.destination,
+        destination_prefix_bits=selector.source_prefix_bits,
+        source_prefix_bits=selector.destination_prefix_bits,
+    )
+
+
 def drop_selectors(
     destinations: Iterable[Network], sources: Collection[Network], *, user: int
 ) -> list[Selector]:
@@ -265,20 +314,24 @@ def drop_selectors(
     ]
 
 
-def encode_block(selector: Selector, *, priority: int, interface_id: int) -> bytearray:
-    """Encode the NEWPOLICY that drops outbound traffic matching a selector."""
+def encode_block(
+    selector: Selector, *, priority: int, interface_id: int, direction: Direction = Direction.OUT
+) -> bytearray:
+    """Encode the NEWPOLICY that drops traffic matching a selector."""
     body = UserPolicyInfo(
         selector=SELECTOR.pack(*selector),
         priority=priority,
-        direction=Direction.OUT,
+        direction=direction,
         action=Action.BLOCK,
     )
     return encode(XfrmMessageType.NEWPOLICY, body, _interface(interface_id))
 
 
-def encode_unblock(selector: Selector, *, interface_id: int) -> bytearray:
+def encode_unblock(
+    selector: Selector, *, interface_id: int, direction: Direction = Direction.OUT
+) -> bytearray:
     """Encode the DELPOLICY for a block or a guard."""
-    body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=Direction.OUT)
+    body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=direction)
     return encode(XfrmMessageType.DELPOLICY, body, _interface(interface_id))
 
 
@@ -323,7 +376,8 @@ def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: i
     if end - start >= SELECTOR.size and _USER.unpack_from(buffer, start + _USER_OFFSET)[0] not in _OWN_USERS:
         return None
     record = _decode_policy(buffer, start, end)
-    return record if record.direction == Direction.OUT else None
+    is_inbound_block = record.direction in _INBOUND and record.selector.user == BLOCK_USER
+    return record if record.direction == Direction.OUT or is_inbound_block else None
 
 
 def decode_policy_record(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:

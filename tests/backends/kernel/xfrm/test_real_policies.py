@@ -80,6 +80,25 @@ async def test_block_stops_forwarded_and_local_packets(real_policy_rig: XfrmRig)
     assert forwards(INNER)
 
 
+async def test_inbound_block_stops_forwarded_packets_and_outlasts_its_instance(
+    real_policy_rig: XfrmRig,
+) -> None:
+    kernel, block = real_policy_rig.kernel, OutboundBlock((selector(str(FORWARDED_SOURCE)),))
+    await kernel.block_outbound([block])
+    assert forwards(INNER)
+    assert await kernel.block_inbound([block, block]) == (None, None)
+    assert not forwards(INNER)
+    assert f"src {FORWARDED_SOURCE}/32 dst 0.0.0.0/0 dir in action block priority 0 ptype main" in policies()
+    assert await kernel.blocked_traffic() == {(host_prefix(FORWARDED_SOURCE), None)}
+    await kernel.unblock_inbound([block])
+    assert forwards(INNER)
+    assert not send_locally(FORWARDED_SOURCE)
+    await kernel.block_inbound([block])
+    async with open_xfrm_kernel(XfrmSettings()) as next_instance:
+        assert await next_instance.unblock_outbound([block]) == (None,)
+    assert policies() == []
+
+
 async def test_block_lives_beside_a_policy_of_the_same_addresses(real_policy_rig: XfrmRig) -> None:
     kernel = real_policy_rig.kernel
     others = f"src 0.0.0.0/0 dst {INNER}/32 dir out"
