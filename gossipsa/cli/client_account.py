@@ -17,6 +17,7 @@ _TAKEOVERS = {
     "claiming": "is agreeing with the other replicas which of them takes over the client",
     "queued": "has queued the client for takeover",
     "installing": "is installing the client's SAs",
+    "ready": "has installed the client's SAs, and will contact it after installing the other clients",
     "redirecting": "has contacted the client, and is waiting for its answer",
     "activating": "is completing the takeover: the client has answered",
     "yielded": "is leaving the client to another standby",

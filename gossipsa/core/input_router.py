@@ -72,6 +72,8 @@ class InputRouter:
                 parts.coordinator.ike_answered(gateway, address, now_ns=now_ns)
             case inputs.ClientInstalled(client=client, epoch=epoch):
                 parts.coordinator.installed(client, epoch, now_ns=now_ns)
+            case inputs.ForwardingStarted(client=client, epoch=epoch):
+                parts.coordinator.forwarding_started(client, epoch)
             case inputs.ClientActivated(client=client, epoch=epoch):
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
                 parts.reclaim.activated(client, now_ns=now_ns)

@@ -29,6 +29,7 @@ _VERDICTS = frozenset({"gateway-failed", "takeover-begun", "takeover-vetoed"})
 _REDIRECTED, _SERVED, _HELD = range(3)
 _STEPS = {
     "redirect-sent": _REDIRECTED,
+    "client-forwarding": _SERVED,
     "client-activated": _SERVED,
     "client-held": _HELD,
     "client-silent": _HELD,

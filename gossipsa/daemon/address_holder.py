@@ -42,6 +42,7 @@ class AddressHolder:
         packets: watches for packets from the clients that the core is waiting for.
         pinned: the addresses that the operator pinned during an earlier instance.
         flows_written: returns once the NAT entries that use these addresses are in the kernel.
+        is_in_one_place: see `AddressesThere`.
     """
 
     def __init__(
@@ -56,7 +57,9 @@ class AddressHolder:
         pinned: tuple[IpAddress, ...] = (),
         counts: Counts | None = None,
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
+        is_in_one_place: bool = False,
     ) -> None:
+        self._is_in_one_place = is_in_one_place
         self._flows_written = flows_written
         self._counts = counts or Counts()
         self._pinned = pinned
@@ -88,7 +91,12 @@ class AddressHolder:
             # The same epoch that the core assigns to an address that it did not add.
             self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
         await self._tell(
-            AddressesThere(addresses=tuple(found), counters=tuple(found.values()), pinned=self._pinned)
+            AddressesThere(
+                addresses=tuple(found),
+                counters=tuple(found.values()),
+                pinned=self._pinned,
+                is_in_one_place=self._is_in_one_place,
+            )
         )
         async with trio.open_nursery() as nursery:
             if self._packets is not None:

@@ -123,6 +123,7 @@ class AddressWatch:
             fixed=lambda: frozenset(
                 (gateway.mesh_endpoint.address, *gateway.ike_addresses, *gateway.translated_ike_addresses)
             ),
+            is_in_one_place=configuration.address_means.by != "route",
             tell=self._tell,
             counts=self._counts,
             flows_written=self._flows_written,

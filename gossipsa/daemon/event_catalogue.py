@@ -533,6 +533,13 @@ _FAILOVER = (
         action="Check the route to the client, the firewall's output chain and `[ike] addresses`.",
     ),
     EventKind(
+        "client-forwarding",
+        "info",
+        "has traffic through the service address taken from {gateway}",
+        "The client's SAs are active in the kernel, because packets for its service address arrive at this "
+        "gateway. `client-moved` follows when the client has answered an IKE request.",
+    ),
+    EventKind(
         "client-moved",
         "info",
         "was taken over from {gateway}",

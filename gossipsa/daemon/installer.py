@@ -38,6 +38,7 @@ from gossipsa.core.model.effects import (
     Report,
     RestoreClient,
     RouteClient,
+    StartForwarding,
     UnblockClient,
 )
 from gossipsa.core.model.inputs import ClientFailed, Input
@@ -49,6 +50,7 @@ from gossipsa.ipsec.security_association import ClientState
 
 ClientEffect = (
     InstallClient
+    | StartForwarding
     | ActivateClient
     | UnblockClient
     | RemoveClient
@@ -65,6 +67,7 @@ ClientEffect = (
 )
 CLIENT_EFFECTS = (
     InstallClient,
+    StartForwarding,
     ActivateClient,
     UnblockClient,
     RemoveClient,
@@ -89,6 +92,7 @@ WAITING_MAX = 131_072
 # Batching spreads a fixed cost; for installations see `batch_size`. Restores use small batches, because a
 # client is unresponsive until its whole batch is done.
 BATCH_MAX: Mapping[type[Effect], int] = {
+    StartForwarding: 128,
     ActivateClient: 64,
     UnblockClient: 256,
     RestoreClient: 5,
@@ -126,6 +130,7 @@ _IMPORTS_WAIT_S = 30.0
 _IMPORT_RETRY_S = 0.25
 _IMPORTS_STALLED_S = 3.0
 _ACTIVATION: Part = (ActivateClient, 1)
+_UNBLOCKING: frozenset[Part] = frozenset({(StartForwarding, 0), (ActivateClient, 0)})
 
 Procedure = Callable[[Sequence[Any]], Awaitable[tuple[Input, ...]]]
 
@@ -138,6 +143,7 @@ def procedures_by_effect(
     return {
         ImportDeferred: (imports,),
         InstallClient: (clients.install,),
+        StartForwarding: (clients.start_forwarding,),
         ActivateClient: (clients.let_through, clients.activate),
         UnblockClient: (clients.unblock,),
         RemoveClient: (clients.cut_off, clients.remove),
@@ -379,7 +385,7 @@ class Installer:
             self._installing += is_install
             if (kind, index) == _ACTIVATION:
                 self._blocked_until_active -= _count_silent(batch)
-            if (kind, index) == (ActivateClient, 0) and self._flows_written is not None:
+            if (kind, index) in _UNBLOCKING and self._flows_written is not None:
                 await self._flows_written([effect.client for effect in batch])
             # A started batch is completed or rolled back even during shutdown. Each step has a time limit.
             with trio.CancelScope(shield=True):
@@ -387,7 +393,7 @@ class Installer:
             self._installing -= is_install
             if not self._installing and not self._order.has_ready((InstallClient, 0)):
                 self._install_size.begin_anew()
-            if is_install or (kind, index) == (ActivateClient, 0):
+            if is_install or (kind, index) in _UNBLOCKING:
                 self._moved_s = trio.current_time()
             if (kind, index + 1) == _ACTIVATION:
                 batch = self._finish_kernel_only(batch)

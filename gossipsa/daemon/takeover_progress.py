@@ -17,6 +17,7 @@ _WAITING = (
     State.CLAIMING,
     State.QUEUED,
     State.INSTALLING,
+    State.READY,
     State.REDIRECTING,
     State.REMOVING,
 )

@@ -75,6 +75,10 @@ class LaneBook(msgspec.Struct, frozen=True, gc=False):
             available ^= highest
         return LaneBook(held=self.held & ~given, seen=self.seen), given
 
+    def without(self, lanes: int) -> LaneBook:
+        """Give up some lanes permanently."""
+        return LaneBook(held=self.held & ~lanes, seen=self.seen)
+
     def burn(self) -> LaneBook:
         """Give up all lanes, because the record was dropped or superseded by a higher epoch."""
         return LaneBook(held=0, seen=self.seen)

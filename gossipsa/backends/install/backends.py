@@ -67,7 +67,7 @@ class Backends:
         self._announces_own = announces_own
         self._served = ServedClients()
         self.awaiting_answer: dict[ClientId, None] = {}
-        """Clients that are installed, and blocked until they have answered."""
+        """Clients that are installed, and have not answered yet."""
         self._moved: set[ClientId] = set()
         """The served clients that this instance took over."""
         self._unfenced: dict[ClientId, None] = {}

@@ -1,8 +1,8 @@
 """Installs clients in the kernel and the IKE daemon, activates them and removes them.
 
 The order of the steps keeps sequence numbers unique. Outbound traffic is blocked before the IKE daemon
-installs SAs, whose numbers begin at zero. It stays blocked until limits and numbers are set and the client
-has answered. Where it can, an installation bypasses the IKE daemon: see `kernel_only`.
+installs SAs, whose numbers begin at zero. It stays blocked until limits and numbers are set and the core
+allows traffic. Where it can, an installation bypasses the IKE daemon: see `kernel_only`.
 
 The simulator runs these procedures with faults between the steps: see `sim/install`.
 """
@@ -28,6 +28,7 @@ from gossipsa.core.model.effects import (
     RemoveClient,
     Report,
     RouteClient,
+    StartForwarding,
     UnblockClient,
 )
 from gossipsa.core.model.inputs import (
@@ -35,6 +36,7 @@ from gossipsa.core.model.inputs import (
     ClientFailed,
     ClientInstalled,
     ClientRemoved,
+    ForwardingStarted,
     Input,
     RouteInherited,
 )
@@ -89,12 +91,14 @@ class ClientInstaller:
         self.abandoned = AbandonedImports(backends)
         self.kernel_only = KernelOnlyClients(backends, data_paths)
         self._first_reasons: Reasons = {}
+        self._forwarding: dict[ClientId, None] = {}
+        """Clients that are routed and unblocked, but not activated."""
         self._last_counters: dict[ClientId, tuple[SaCounters, ...]] = {}
 
     @property
     def called(self) -> int:
-        """The number of clients that are installed but not yet activated."""
-        return len(self._backends.awaiting_answer)
+        """The number of clients that are installed, but have no traffic yet."""
+        return len(self._backends.awaiting_answer) - len(self._forwarding)
 
     async def install(self, batch: Sequence[InstallClient]) -> tuple[Input, ...]:
         """Block traffic, then install the SAs with their limits and numbers. Roll back clients that fail."""
@@ -209,6 +213,31 @@ class ClientInstaller:
                 await runtime.sleep(_SAS_POLL_S)
         return dict.fromkeys(missing, "the IKE daemon did not install the client's SAs; see its log")
 
+    async def start_forwarding(self, batch: Sequence[StartForwarding]) -> tuple[Input, ...]:
+        """Add routes and unblock traffic before the clients have answered. Activation retries a failure."""
+        batch = [effect for effect in batch if effect.client in self._backends.awaiting_answer]
+        misrouted = await self._add_routes(batch)
+        routed = {effect.client: effect.state for effect in batch if effect.client not in misrouted}
+        refused = await self._backends.unblock(routed)
+        for client, blocks in blocks_of(only(routed, refused))[0].items():
+            self._backends.expect_blocks(client, blocks)
+        self._forwarding.update(dict.fromkeys(without(routed, refused)))
+        return tuple(
+            ForwardingStarted(client=effect.client, epoch=effect.epoch)
+            for effect in batch
+            if effect.client in self._forwarding
+        )
+
+    async def _add_routes(self, batch: Sequence[ActivateClient | StartForwarding]) -> Reasons:
+        """Route arriving clients. Return those whose traffic would bypass their SAs if it were unblocked."""
+        states = {effect.client: effect.state for effect in batch}
+        for effect in batch:
+            self._backends.raise_generation(effect.client, effect.epoch.counter + effect.route_offset)
+        self._backends.note_moved(states)
+        refused = await self._backends.route(states, moved=True)
+        self._report_routes(refused)
+        return await self._backends.check_routes(only(states, refused))
+
     async def let_through(self, batch: Sequence[ActivateClient]) -> tuple[Input, ...]:
         """First part of an activation: add routes, then unblock traffic.
 
@@ -221,18 +250,18 @@ class ClientInstaller:
         """
         in_kernel = [effect for effect in batch if effect.client in self.kernel_only]
         batch = [effect for effect in batch if effect.client in self._backends.awaiting_answer]
-        states = {effect.client: effect.state for effect in batch}
-        for effect in batch:
-            self._backends.raise_generation(effect.client, effect.epoch.counter + effect.route_offset)
-        self._backends.note_moved(states)
-        refused = await self._backends.route(states, moved=True)
-        self._report_routes(refused)
-        misrouted = await self._backends.check_routes(only(states, refused))
+        closed = [effect for effect in batch if effect.client not in self._forwarding]
+        misrouted = await self._add_routes(closed)
         self._first_reasons |= await self._backends.unblock(
-            [effect.client for effect in batch if not effect.stays_blocked and effect.client not in misrouted]
+            [
+                effect.client
+                for effect in closed
+                if not effect.stays_blocked and effect.client not in misrouted
+            ]
         )
-        for client in states:
-            del self._backends.awaiting_answer[client]
+        for effect in batch:
+            del self._backends.awaiting_answer[effect.client]
+            self._forwarding.pop(effect.client, None)
         for effect in in_kernel:
             self.kernel_only.activate(effect.client, message_id_initiator=effect.message_id_initiator)
         return _activated(
@@ -267,6 +296,7 @@ class ClientInstaller:
         for client in states:
             self._backends.leave(client)
             self._backends.awaiting_answer.pop(client, None)
+            self._forwarding.pop(client, None)
         self.kernel_only.forget(states)
         # With its SAs gone and its policy still there, a packet would make the kernel ask the IKE daemon for
         # a new CHILD_SA, and leave a larval SA that fails the next import.

@@ -137,7 +137,7 @@ class PathProbes:
         test = self._tests.get(path)
         if test is None:
             if path in self._opened_ns:
-                self._opened_ns[path] = self._now_ns
+                self._opened_ns[path] = self._last_opened_ns[destination.address] = self._now_ns
             return
         # A response counts only if it answers our probe. Any request from the client counts.
         if header.is_response and not is_sign_of_life(data, spi_i=test.spi):

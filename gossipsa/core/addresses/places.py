@@ -25,6 +25,7 @@ class AddressPlaces(AddressComponent):
 
     Attributes:
         paths: probes the paths from the addresses on this host to their clients.
+        is_in_one_place: as the driver reported in `AddressesThere`.
     """
 
     def __init__(
@@ -39,6 +40,7 @@ class AddressPlaces(AddressComponent):
         self._priority = turns
         self._can_take = can_take
         self._now_ns = 0
+        self.is_in_one_place = False
         self.paths = PathProbes(
             is_here=self._is_here_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
@@ -52,6 +54,10 @@ class AddressPlaces(AddressComponent):
         """True if the address is on this host."""
         known = self._known.get(address)
         return known is not None and known.state is AddressState.HELD
+
+    def is_reached(self, address: IpAddress) -> bool:
+        """True if only this gateway holds the address, and a client's packet has just arrived there."""
+        return self.paths.was_open(address, within_ns=0) and self._is_here_alone(address)
 
     def _is_here_alone(self, address: IpAddress) -> bool:
         """True if the address is on this host and no other gateway claims it.

@@ -215,6 +215,7 @@ class ServiceAddresses(AddressComponent):
         match event:
             case AddressesThere(addresses=addresses, counters=counters):
                 self._has_host_addresses = True
+                self.places.is_in_one_place = event.is_in_one_place
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
                 for address in event.pinned:

@@ -1,6 +1,6 @@
 """Failover: decides which gateway serves each client, and moves clients between gateways.
 
-docs/internals/failover.md explains the design and defines the rule labels (R0 to R9, J1 to J9) that comments
+docs/internals/failover.md explains the design and defines the rule labels (R0 to R10, J1 to J9) that comments
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
 messages and events into the `Outbox`. `core/parts.py` constructs them.
 
@@ -15,6 +15,7 @@ A takeover at the standby, with the event that each step logs:
     wait for nearer replicas        PendingTakeovers.take
     ask the other replicas          Claims._claim
     install, outbound blocked       Takeovers._install            record-unusable, if that is impossible
+    at a service address, unblock   EarlyForwarding.start_due     client-forwarding
     send the redirect               Takeovers._redirect           redirect-sent
     the client answers, or not      Coordinator.ike_received      client-silent, client-held
     become the owner                Installs.commit               client-moved
@@ -35,6 +36,7 @@ The modules, by topic:
         claims                 agreement among the replicas
         takeovers              the actions of the takeover states
         installing             installs and removes a client's SAs
+        forwarding             traffic for a service address's clients before they have answered
         numbers                ESP sequence numbers, and the rekey after a takeover
         notices                batches per-client mesh messages
     Reaching the client

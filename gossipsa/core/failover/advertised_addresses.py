@@ -35,6 +35,12 @@ class Places(Protocol):
     def paths(self) -> PathProber:
         """Probes the paths from service addresses on this host to their clients."""
 
+    is_in_one_place: bool
+    """True if the network delivers all packets for a service address to the same gateway."""
+
+    def is_reached(self, address: IpAddress) -> bool:
+        """True if only this gateway holds the address, and a client's packet has just arrived there."""
+
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
 
@@ -147,6 +153,15 @@ class AdvertisedAddresses:
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
         return self._places is not None and self._places.is_service_address(address)
+
+    @property
+    def is_in_one_place(self) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.is_in_one_place
+
+    def is_reached(self, address: IpAddress) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.is_reached(address)
 
     def is_address_here(self, address: IpAddress) -> bool | None:
         """True if a service address is or will be here, False if at another gateway.

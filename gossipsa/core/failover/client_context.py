@@ -107,9 +107,18 @@ class Attempt(msgspec.Struct, eq=False):
     """When the current round of redirects began."""
     sendings: int = 0
     told: bool = False
-    """True once a redirect was sent. From then on the client may have moved, even if no response arrives."""
+    """True once a redirect or ESP was sent. From then on the client may have moved, or advanced its replay
+    window, even if no response arrives."""
     held_until_ns: int | None = None
     """When the client is given up. None if it has never been held."""
+
+    # Traffic before the response (forwarding.py).
+    forwards_early: bool = False
+    """True if the installed SAs may be unblocked before the client answers."""
+    is_forwarding: bool = False
+    """True if they have been, so that the numbers in `ranges` may be used up."""
+    has_forwarded: bool = False
+    """True if any SAs of this takeover have been."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Attempt:
@@ -196,6 +205,15 @@ class Attempt(msgspec.Struct, eq=False):
     def prepare(self, record: ClientRecord, redirect: Redirect) -> None:
         """Start a new round of redirects, built from `record`."""
         self.record, self.redirect, self.sendings = record, redirect, 0
+
+    def plan_forwarding(self, *, is_early: bool) -> None:
+        self.forwards_early = is_early
+
+    def begin_forwarding(self) -> None:
+        self.is_forwarding = self.has_forwarded = self.told = True
+
+    def end_forwarding(self) -> None:
+        self.forwards_early = self.is_forwarding = False
 
     def redirect_began(self, now_ns: int) -> None:
         self.told, self.called_ns = True, now_ns

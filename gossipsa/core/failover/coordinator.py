@@ -18,7 +18,7 @@ from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import TakeoverPriority
-from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.effects import CloseWindow
 from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients, OfferOutcome
@@ -131,7 +131,7 @@ class Coordinator(FailoverComponent):
             if not self._is_leaving:
                 # mark: former-owner-stands-by
                 self.takeovers.stand_by(record, now_ns=now_ns)
-        self.takeovers.fill_slots(now_ns=now_ns)
+        self.takeovers.fill_slots(has_backlog=self._dead_gateways.has_backlog(now_ns=now_ns), now_ns=now_ns)
         self._notices.send()
 
     # Membership
@@ -161,7 +161,7 @@ class Coordinator(FailoverComponent):
             self.tick(now_ns=now_ns)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
-        """Abort the takeovers of a gateway that is alive after all, unless a redirect has been sent.
+        """Abort the takeovers of a gateway that is alive after all, unless the client was sent anything.
 
         The owner is told at once which of its clients have been redirected. It can then reclaim them even if
         this gateway dies before it reports the outcome.
@@ -175,12 +175,13 @@ class Coordinator(FailoverComponent):
             if context.state in _IDLE:
                 idle.append(context.client)
                 continue
-            may_obey = context.state is State.REDIRECTING or (
+            may_obey = context.state in AWAITING_CLIENT or (
                 context.state is State.REMOVING and not attempt.over
             )
-            if may_obey and attempt.redirect is not None:
+            if may_obey and (attempt.redirect is not None or attempt.told):
                 self._notices.tell_of_call(context, name, OfferOutcome.CALLED)
-            self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
+            if not attempt.is_forwarding:
+                self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
 
     def _leave_to_living_owner(self, client: ClientId, now_ns: int) -> None:
@@ -249,8 +250,9 @@ class Coordinator(FailoverComponent):
         """
         for context in self._contexts.takeovers():
             redirect = context.attempt.redirect
+            source = redirect.local.address if redirect else context.attempt.with_address
             # mark: refused-address-ends-redirects
-            if context.state is State.REDIRECTING and redirect and redirect.local.address == address:
+            if context.state in AWAITING_CLIENT and source == address:
                 self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
 
     # Releases, tickets and offers
@@ -334,7 +336,11 @@ class Coordinator(FailoverComponent):
         if (context := self._in_flight(client, epoch)) is not None:
             if context.state is State.ACTIVATING:
                 context.installed.late_install_done()
-            self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
+            self.takeovers.installed(context, now_ns=now_ns)
+
+    def forwarding_started(self, client: ClientId, epoch: Epoch) -> None:
+        if (context := self._in_flight(client, epoch)) is not None:
+            self._outbox.report("client-forwarding", client=client, gateway=context.attempt.owner)
 
     def activated(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (context := self._in_flight(client, epoch)) is not None:
@@ -383,7 +389,7 @@ class Coordinator(FailoverComponent):
         The kernel still has their SAs, so the takeovers continue. Each client is restored after activation.
         """
         for context in self._contexts.takeovers():
-            if context.state is State.REDIRECTING:
+            if context.state in AWAITING_CLIENT:
                 # mark: lost-by-ike-daemon
                 context.installed.ike_daemon_restarted()
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.core.failover.client_context import ClientContext, Rival
+from gossipsa.core.failover.forwarding import EarlyForwarding
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
@@ -33,16 +34,26 @@ _UNTAKEN_MAX = 16
 class Installs(FailoverComponent):
     """Builds the effects that install and activate a client, and prepares its redirect."""
 
-    def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        numbers: TakerNumbers,
+        forwarding: EarlyForwarding | None = None,
+    ) -> None:
         super().__init__(shared)
         self._numbers = numbers
+        self._forwarding = forwarding
         self._ike_port = shared.settings.ike_port
 
-    def install(self, case: ClientContext, record: ClientRecord, *, remote: Endpoint) -> bool:
+    def install(
+        self, case: ClientContext, record: ClientRecord, *, remote: Endpoint, is_ahead: bool = False
+    ) -> bool:
         """Prepare the redirect and install the SAs, unless the attempt defers the installation.
 
         Args:
             remote: the client's most likely address.
+            is_ahead: leave the redirect to a later `prepare_redirect`.
 
         Returns:
             False if the record cannot be used on this gateway. The reason is reported as `record-unusable`.
@@ -59,26 +70,55 @@ class Installs(FailoverComponent):
             local = local_endpoint(remote, own, ike_port=self._ike_port)
             state = with_endpoints(record.state, local=local, remote=remote)
             self._check_inbound_spis(case, state)
-            redirect = Redirect(
-                state,
-                local=local,
-                settings=self._settings,
-                entropy=self._entropy,
-                message_ids=message_ids_for(record, is_living=attempt.consented),
-                further_addresses=self._advertised_addresses.besides(own, record),
-                is_at_local=self._advertised_addresses.is_unmoved(record, own),
-                earlier=attempt.redirect,
-                paths=self._advertised_addresses.paths_from(own),
-                is_old=record.is_brought,
-            )
+            if not is_ahead:
+                attempt.prepare(record, self._redirect_for(case, record, state))
         except CallerError as error:
             self._outbox.report("record-unusable", client=case.client, detail=str(error))
             return False
-        attempt.prepare(record, redirect)
         case.installed.uninstall()
         if not attempt.is_quiet:
             self._install_sas(case, record, state)
         return True
+
+    def prepare_redirect(self, case: ClientContext) -> bool:
+        """Prepare the redirect of a client that was installed ahead of it. Returns False like `install`."""
+        attempt, state, newest = case.attempt, case.installed.provisional, self._store.get(case.client)
+        assert attempt.record is not None
+        assert state is not None
+        try:
+            redirect = self._redirect_for(case, attempt.record, state)
+        except CallerError as error:
+            self._outbox.report("record-unusable", client=case.client, detail=str(error))
+            return False
+        if newest is not None and newest.state.ike_sa.remote != attempt.record.state.ike_sa.remote:
+            redirect.remote = newest.state.ike_sa.remote
+        redirect.remote = attempt.remote or redirect.remote
+        attempt.prepare(attempt.record, redirect)
+        return True
+
+    def _redirect_for(self, case: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
+        """Build the exchange with a client whose `state` has this gateway's endpoints. Raises CallerError."""
+        local, addresses = state.ike_sa.local, self._advertised_addresses
+        return Redirect(
+            state,
+            local=local,
+            settings=self._settings,
+            entropy=self._entropy,
+            message_ids=message_ids_for(record, is_living=case.attempt.consented),
+            further_addresses=addresses.besides(local.address, record),
+            is_at_local=addresses.is_unmoved(record, local.address),
+            earlier=case.attempt.redirect,
+            paths=addresses.paths_from(local.address),
+            is_old=record.is_brought,
+        )
+
+    def uninstall(self, case: ClientContext) -> None:
+        """Delete the SAs that a takeover has installed. If they could send, later ones get other numbers."""
+        state = case.installed.provisional
+        assert state is not None
+        if self._forwarding is not None:
+            self._forwarding.end(case)
+        self._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
 
     def _check_inbound_spis(self, context: ClientContext, state: ClientState) -> None:
         """Check that no other client at the same local address uses one of these inbound SPIs.
@@ -103,6 +143,8 @@ class Installs(FailoverComponent):
         newest = self._store.take(case.client)
         assert newest is not None
         self._catch_up(case, newest)
+        if self._forwarding is not None:
+            self._forwarding.stop_waiting(case)
         attempt, redirect = case.attempt, case.attempt.redirect
         assert attempt.record is not None
         assert redirect is not None
@@ -158,10 +200,10 @@ class Installs(FailoverComponent):
         state = with_endpoints(record.state, local=attempt.redirect.local, remote=attempt.redirect.remote)
         if state != installed.provisional:
             if installed.provisional is not None:
-                # These SAs have sent nothing, so their sequence numbers can be used for the new ones.
-                self._outbox.do(
-                    RemoveClient(client=context.client, epoch=attempt.epoch, state=installed.provisional)
-                )
+                self.uninstall(context)
+            if record is newest and record is not attempt.record:
+                # After `uninstall`, which may give up lanes.
+                attempt.use_numbers(self._numbers.free_ranges(newest))
             # mark: late-install-failed
             installed.install_late()
             self._install_sas(context, record, state)
@@ -182,7 +224,6 @@ class Installs(FailoverComponent):
             self._outbox.report("handover-out-of-step", client=context.client, gateway=attempt.owner)
             return record
         self._outbox.report("handover-caught-up", client=context.client, gateway=attempt.owner)
-        attempt.use_numbers(ranges)
         return newest
 
     def _install_sas(self, context: ClientContext, record: ClientRecord, state: ClientState) -> None:

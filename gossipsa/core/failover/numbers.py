@@ -86,6 +86,13 @@ class TakerNumbers(FailoverComponent):
             attempt.use_numbers(self.free_ranges(record))
         return len(attempt.ranges) == len(record.keys)
 
+    def spend(self, attempt: Attempt, record: ClientRecord) -> None:
+        """Give up the lanes of the attempt's numbers, because ESP may have used them, and choose others."""
+        for key in record.keys:
+            if (numbers := attempt.ranges.get(key.outbound_spi)) is not None:
+                self._ledger.spend((record.client, key.outbound_spi, key.creator), numbers)
+        attempt.use_numbers(self.free_ranges(record))
+
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
         """Return this instance's first range above all numbers that may have been sent, by outbound SPI.
 

@@ -72,6 +72,8 @@ def local_endpoint(remote: Endpoint, address: IpAddress, *, ike_port: int) -> En
 
 def with_endpoints(state: ClientState, *, local: Endpoint, remote: Endpoint) -> ClientState:
     """The state of a client as served from `local`, with the client at `remote`."""
+    if all(ike_sa.local == local and ike_sa.remote == remote for ike_sa in state.ike_sas):
+        return state
     ike_sas = tuple(msgspec.structs.replace(ike_sa, local=local, remote=remote) for ike_sa in state.ike_sas)
     return msgspec.structs.replace(state, ike_sas=ike_sas)
 

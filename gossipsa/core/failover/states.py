@@ -10,6 +10,8 @@ This gateway is taking the client over (takeovers.py, claims.py):
     claiming     the other replicas have been asked for consent
     queued       the claim is won, and the client waits for an installation slot
     installing   the IKE daemon and the kernel receive the SAs, with outbound traffic blocked
+    ready        the SAs of a service address's client are installed, and the exchange with it waits until the
+                 other clients have theirs; it has traffic meanwhile (forwarding.py)
     redirecting  the redirect is retransmitted until the client answers
     activating   the client has answered and is owned here; the route is added and the block removed
     yielded      another replica is taking the client over
@@ -52,6 +54,7 @@ class State(_Key):
     CLAIMING = "claiming"
     QUEUED = "queued"
     INSTALLING = "installing"
+    READY = "ready"
     REDIRECTING = "redirecting"
     ACTIVATING = "activating"
     YIELDED = "yielded"
@@ -93,6 +96,8 @@ class Event(_Key):
     UNFIT = "unfit"
     """This gateway cannot serve the client. Another replica may be able to."""
     INSTALLED = "installed"
+    INSTALLED_AHEAD = "installed ahead"
+    """The client is installed, and its redirect can wait."""
     FAILED = "failed"
     ACTIVATED = "activated"
     REMOVED = "removed"
@@ -150,8 +155,17 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     },
     State.INSTALLING: {
         Event.INSTALLED: State.REDIRECTING,
+        Event.INSTALLED_AHEAD: State.READY,
         Event.FAILED: State.HELD,
         # No redirect has been sent yet, so the takeover can still be aborted.
+        Event.OWNER_ALIVE: State.REMOVING,
+        Event.SUPERSEDED: State.REMOVING,
+    },
+    State.READY: {
+        Event.SLOT_FREE: State.REDIRECTING,
+        Event.CLIENT_SPOKE: State.REDIRECTING,
+        Event.UNANSWERED: State.REMOVING,
+        Event.FAILED: State.REMOVING,
         Event.OWNER_ALIVE: State.REMOVING,
         Event.SUPERSEDED: State.REMOVING,
     },
@@ -226,7 +240,10 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     },
 }
 
-INSTALLED = frozenset({State.INSTALLING, State.REDIRECTING, State.ACTIVATING, State.REMOVING})
+AWAITING_CLIENT = frozenset({State.READY, State.REDIRECTING})
+"""States in which the SAs are installed, and the client has not answered yet."""
+
+INSTALLED = AWAITING_CLIENT | {State.INSTALLING, State.ACTIVATING, State.REMOVING}
 """States in which the IKE daemon and the kernel may have SAs that a takeover installed."""
 
 PAST_CLAIM = INSTALLED | {State.QUEUED}
@@ -269,8 +286,12 @@ ACTIONS: Mapping[State, Actions] = {
     State.CLAIMING: Actions(enter="claims._claim", timeout="claims._claim_timed_out"),
     State.QUEUED: Actions(enter="takeovers._enqueue", leave="takeovers._dequeue"),
     State.INSTALLING: Actions(enter="takeovers._install"),
+    State.READY: Actions(enter="takeovers._await_slot", leave="takeovers._leave_ready_queue"),
     State.REDIRECTING: Actions(
-        enter="takeovers._redirect", timeout="takeovers._send_redirect", leave="takeovers._free_slot"
+        enter="takeovers._redirect",
+        enter_from={State.READY: "takeovers._redirect_ready"},
+        timeout="takeovers._send_redirect",
+        leave="takeovers._free_slot",
     ),
     State.ACTIVATING: Actions(enter="takeovers._commit"),
     State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._retry"),

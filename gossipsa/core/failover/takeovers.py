@@ -4,8 +4,8 @@
 `Claims._claim`, `_enqueue`, `_install`, `_redirect`, `_commit` and `_serve`. An unanswered one continues from
 `_redirect` with `_remove` and `_hold`, and is retried.
 
-The client's authenticated response is the commit point. Until then this gateway sends the client no ESP, and
-the record remains a copy of the former owner's (rule R7).
+The client's authenticated response is the commit point. Until then the record remains a copy of the former
+owner's, and this gateway sends the client no ESP (rule R7). The exception is in forwarding.py.
 
 At most `installs_at_once_max` clients have a slot at a time. A client holds its slot from `installing` until
 it answers, or until it has been silent for so long that it would delay the others.
@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover.forwarding import EarlyForwarding
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
@@ -23,8 +24,8 @@ from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import InstallQueue, TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
-from gossipsa.core.failover.states import INSTALLED, Event, State
-from gossipsa.core.model.effects import RemoveClient, RestoreClient
+from gossipsa.core.failover.states import AWAITING_CLIENT, INSTALLED, Event, State
+from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
@@ -38,6 +39,8 @@ _CLAIMS_PER_SLOT = 2
 Claiming all clients at once would make the first wait for the claims of the last."""
 _SENDINGS_WITH_SLOT = 3
 """A client that has not answered this many transmissions of its redirect loses its slot."""
+_SCOUTS = 8
+"""Clients that are contacted while others wait to be installed, to learn whether packets arrive here."""
 _REFUSED_NS = 500_000_000
 """Delay before the first retry for a client of a service address whose installation failed."""
 _ANSWERED_WITHIN_NS = 500_000_000
@@ -61,13 +64,18 @@ class Takeovers(FailoverComponent):
         self._numbers = numbers
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
-        self._installs = Installs(shared, numbers=numbers)
+        self._forwarding = EarlyForwarding(shared, numbers=numbers, before_sending=calls_client_of)
+        self._installs = Installs(shared, numbers=numbers, forwarding=self._forwarding)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, but for whose claims there is no room yet."""
         self._queue = InstallQueue()
         """Clients in the state `queued`."""
+        self._ready: dict[ClientId, ClientContext] = {}
+        """Clients in the state `ready`, in the order of their installation."""
+        self._has_arrivals = False
+        """True if, at the last `fill_slots`, further clients were waiting for their installation."""
         self._redirecting: dict[ClientId, int] = {}
         """Clients in `redirecting` that still hold a slot, and when each was redirected, oldest first."""
         self._deferred: dict[ClientId, ClientContext] = {}
@@ -137,8 +145,8 @@ class Takeovers(FailoverComponent):
 
     @property
     def is_moving(self) -> bool:
-        """True while any client holds a slot, or waits in one of the two queues."""
-        return bool(self._queue or self._unclaimed or self._slots)
+        """True while any client holds a slot, or waits in a queue."""
+        return bool(self._queue or self._unclaimed or self._ready or self._slots)
 
     @property
     def room(self) -> int:
@@ -152,7 +160,8 @@ class Takeovers(FailoverComponent):
         return room if room > self._settings.installs_at_once_max // 2 else 0
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        return now_ns if self._has_next or (self._unclaimed and self.room) else None
+        has_work = self._has_next or self._has_next_ready or self._forwarding.has_due
+        return now_ns if has_work or (self._unclaimed and self.room) else None
 
     def tick(self, *, now_ns: int) -> None:
         """Claim a batch of the clients that have been waiting for room."""
@@ -161,12 +170,21 @@ class Takeovers(FailoverComponent):
                 break
             self._fire_first(self._unclaimed, Event.TURN_CAME, now_ns)
 
-    def fill_slots(self, *, now_ns: int) -> None:
-        """Start installing a batch of queued clients, as far as slots are free."""
+    def fill_slots(self, *, has_backlog: bool = False, now_ns: int) -> None:
+        """Start installing a batch of queued clients, or else contact ready ones, as far as slots are free.
+
+        Args:
+            has_backlog: the turn of further clients has come, and their takeovers have not begun.
+        """
+        self._forwarding.start_due()
+        self._has_arrivals = has_backlog or bool(self._unclaimed or self._queue)
         for _ in range(_BEGUN_AT_ONCE):
-            if not self._has_next:
+            if self._has_next_ready:
+                self._contexts.fire(next(iter(self._ready.values())), Event.SLOT_FREE, now_ns=now_ns)
+            elif self._has_next:
+                self._fire_first(self._queue, Event.SLOT_FREE, now_ns)
+            else:
                 break
-            self._fire_first(self._queue, Event.SLOT_FREE, now_ns)
 
     @property
     def _slots(self) -> int:
@@ -177,6 +195,22 @@ class Takeovers(FailoverComponent):
     def _has_next(self) -> bool:
         """True if a client is queued and a slot is free."""
         return bool(self._queue) and self._slots < self._settings.installs_at_once_max
+
+    @property
+    def _has_next_ready(self) -> bool:
+        """True if a ready client is to be contacted now. Clients without traffic come first."""
+        if not self._ready or self._slots >= self._settings.installs_at_once_max:
+            return False
+        if not self._has_arrivals and not self._contexts.counts[State.INSTALLING]:
+            return True
+        forwarding = self._forwarding
+        return len(self._redirecting) < _SCOUTS and forwarding.is_waiting and not forwarding.has_due
+
+    def _await_slot(self, context: ClientContext, _: int) -> None:
+        self._ready[context.client] = context
+
+    def _leave_ready_queue(self, context: ClientContext) -> None:
+        del self._ready[context.client]
 
     def _line_up(self, queue: InstallQueue, context: ClientContext) -> None:
         queue.add(context.client, activity=self._store.activity(context.client))
@@ -273,7 +307,11 @@ class Takeovers(FailoverComponent):
             return
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
-        if not self._installs.install(context, record, remote=remote):
+        attempt.plan_forwarding(is_early=self._forwarding.applies_to(context, record))
+        is_ahead = attempt.forwards_early and (
+            self._slots > _SCOUTS or self._advertised_addresses.is_reached(record.state.ike_sa.local.address)
+        )
+        if not self._installs.install(context, record, remote=remote, is_ahead=is_ahead):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
         self._contexts.listen(context, record.state.ike_sa.spis)
@@ -281,6 +319,13 @@ class Takeovers(FailoverComponent):
             self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
         else:
             self._probe_path(attempt)
+
+    def installed(self, case: ClientContext, *, now_ns: int) -> None:
+        """Continue with a client whose SAs are in the kernel."""
+        if case.state is State.INSTALLING:
+            self._forwarding.installed(case)
+            event = Event.INSTALLED_AHEAD if case.attempt.redirect is None else Event.INSTALLED
+            self._contexts.fire(case, event, now_ns=now_ns)
 
     def _is_served_here(self, record: ClientRecord) -> bool:
         """True if an owned client has the same IKE_SA as `record`."""
@@ -297,6 +342,13 @@ class Takeovers(FailoverComponent):
         if attempt.redirect is not None:
             for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
                 self._outbox.do(effect)
+
+    def _redirect_ready(self, context: ClientContext, now_ns: int) -> None:
+        """Enter `redirecting` from `ready`, in which the redirect has not been built yet."""
+        if context.attempt.redirect is not None or self._installs.prepare_redirect(context):
+            self._redirect(context, now_ns)
+        else:
+            self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
 
     def _redirect(self, context: ClientContext, now_ns: int) -> None:
         """Enter `redirecting`: send the first redirect."""
@@ -402,7 +454,7 @@ class Takeovers(FailoverComponent):
         if provisional is None:
             self._contexts.fire(context, Event.REMOVED, now_ns=now_ns)
         else:
-            self._outbox.do(RemoveClient(client=context.client, epoch=attempt.epoch, state=provisional))
+            self._installs.uninstall(context)
 
     def _hold(self, context: ClientContext, now_ns: int) -> None:
         """Enter `held`: schedule a retry, and end the claim so that the next replica can try.
@@ -434,9 +486,11 @@ class Takeovers(FailoverComponent):
             # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
         others = [holder.gateway for holder in record.replicas]
+        # Naming the claim's epoch would withdraw its ceilings, up to which ESP may have been sent.
+        ended = attempt.base if attempt.has_forwarded else attempt.epoch
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
-                self._notices.end_claim(name, context.client, attempt.epoch)
+                self._notices.end_claim(name, context.client, ended)
         if not self._leave_to_owner(context, now_ns):
             detail = attempt.failure or _refusal_of(attempt)
             self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
@@ -522,8 +576,9 @@ class Takeovers(FailoverComponent):
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
         context = self._contexts.being_taken(client)
-        if context is not None and context.attempt.told and context.attempt.redirect is not None:
-            next_message_id = context.attempt.redirect.message_ids_left().start
+        if context is not None and context.attempt.told:
+            redirect = context.attempt.redirect
+            next_message_id = redirect.message_ids_left().start if redirect is not None else 0
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
 
     def released(self, case: ClientContext, *, now_ns: int) -> None:
@@ -592,11 +647,14 @@ class Takeovers(FailoverComponent):
         attempt, installed = case.attempt, case.installed
         if case.state is State.ACTIVATING:
             return
-        if installed.provisional is not None and case.state in (State.INSTALLING, State.REDIRECTING):
-            self._outbox.do(
-                RemoveClient(client=case.client, epoch=attempt.epoch, state=installed.provisional)
-            )
+        if installed.provisional is not None and case.state in (State.INSTALLING, *AWAITING_CLIENT):
+            if attempt.redirect is None and not self._installs.prepare_redirect(case):
+                self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
+                return
+            self._installs.uninstall(case)
             installed.uninstall()
+            if case.state is State.READY:
+                self._contexts.fire(case, Event.SLOT_FREE, now_ns=now_ns)
         if not attempt.is_quiet:
             attempt.defer_install(now_ns)
             self._deferred[case.client] = case

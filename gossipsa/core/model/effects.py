@@ -117,6 +117,20 @@ class InstallClient(Effect, frozen=True):
     the two connections share is then no reason to refuse the installation."""
 
 
+class StartForwarding(Effect, frozen=True):
+    """Add the routes of an installed client and unblock its outbound traffic, ahead of `ActivateClient`.
+
+    Answered by `ForwardingStarted` if it succeeds. The core emits it only after an `AddressesThere` with
+    `is_in_one_place`.
+    """
+
+    client: ClientId
+    epoch: Epoch
+    state: ClientState
+    route_offset: int = 0
+    """As in `ActivateClient`."""
+
+
 class ActivateClient(Effect, frozen=True):
     """Put an installed client into service: let the IKE daemon answer, unblock outbound traffic, add routes.
 

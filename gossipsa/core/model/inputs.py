@@ -100,6 +100,13 @@ class ClientInstalled(Input, frozen=True):
     epoch: Epoch
 
 
+class ForwardingStarted(Input, frozen=True):
+    """`StartForwarding` is done: the client's traffic flows."""
+
+    client: ClientId
+    epoch: Epoch
+
+
 class ClientActivated(Input, frozen=True):
     """`ActivateClient` is done: traffic flows, and the IKE daemon answers the client."""
 
@@ -244,6 +251,9 @@ class AddressesThere(AddressInput, frozen=True):
     """The counter of the epoch under which each address was taken, in the same order; 0 if unknown."""
     pinned: tuple[IpAddress, ...] = ()
     """The addresses of the last `RememberPins`."""
+    is_in_one_place: bool = False
+    """True if the network delivers all packets for a service address to the same gateway, as a LAN or a cloud
+    does. With routing protocols, different clients may reach different gateways."""
 
 
 class AddressAction(Enum):

@@ -45,6 +45,12 @@ class LaneLedger:
             self._keep(key, book)
         return lanes
 
+    def spend(self, key: KeyId, numbers: NumberRange) -> None:
+        """Give up the lanes of a range for good, because some of its numbers may have been sent."""
+        for books in (self._books, self._retired):
+            if (book := books.get(key)) is not None:
+                books[key] = self._alike.one(book.without(lanes_of(numbers)))
+
     def burn(self, key: KeyId) -> None:
         """Give up a key's lanes for good: its record has left this gateway or was superseded."""
         book = self._books.pop(key, None) or self._retired.get(key)

@@ -125,6 +125,15 @@ class RecordStore:
             return ()
         return tuple(self._lately_read.unpack(client, self._records[client]) for client in found)
 
+    def is_unrivalled(self, client: ClientId) -> bool:
+        """Return True if no other record has the client's peer, IKE_SA or one of its virtual IPs."""
+        kept = self._records[client]
+        return (
+            len(self._of_ike_sa.of(kept.responder_spi)) == 1
+            and len(self._peers.with_any(kept.peer_keys)) <= 1
+            and len(self._of_address.with_any(kept.virtual_addresses)) <= 1
+        )
+
     def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
         """Return the records of the clients with this virtual IP."""
         return tuple(self._records[client].unpack() for client in self._of_address.of(address.packed))

@@ -144,7 +144,7 @@ def _crowd(results: Path, kind: ClientKind) -> dict[str, Any]:
         declared_ns = fault_ns + int(lab.detection_s("a", fault_ns) * 1e9)
         # The sample may miss the client that was unblocked last, so its event counts too.
         last_ns = max(crowd.first_reply_ns(each, after_ns=fault_ns) for each in sample)
-        traffic_ns = max(last_ns, _last_ns(lab, "client-activated"))
+        traffic_ns = max(last_ns, _last_unblocked_ns(lab))
         return {
             **found,
             "traffic_s": (traffic_ns - declared_ns) / 1e9,
@@ -164,6 +164,14 @@ def _owned(lab: Laboratory, name: str) -> int:
 
 def _await(condition, what: str) -> None:
     wait_until(condition, timeout_s=_TIMEOUT_S, what=what, interval_s=0.5)
+
+
+def _last_unblocked_ns(lab: Laboratory) -> int:
+    first_ns: dict[str | None, int] = {}
+    for report in (report for name in "bc" for report in lab.nodes[name].reports()):
+        if report.event in ("client-forwarding", "client-activated"):
+            first_ns.setdefault(report.client, report.wall_ns)
+    return max(first_ns.values())
 
 
 def _last_ns(lab: Laboratory, event: str) -> int:
