@@ -103,18 +103,7 @@ def derive_ike_keys(
         UnsupportedTransformError: gossipsa does not support these transforms.
         KeymatInputError: the inputs are invalid or inconsistent.
     """
-    if len(spi_i) != IKE_SPI_BYTES or len(spi_r) != IKE_SPI_BYTES:
-        raise KeymatInputError("an IKE SPI has 8 bytes")
-    if old_sk_d is None and (old_prf is not None or additional_secrets):
-        raise KeymatInputError("old PRF and additional secrets need the SK_d they go with")
     suite = cipher_suite(encryption=encryption, encryption_key_bits=encryption_key_bits, integrity=integrity)
-    nonces = nonce_i + nonce_r
-    if old_sk_d is None:
-        deriving_prf = prf
-        skeyseed = prf_of(deriving_prf, nonces, shared_secret)
-    else:
-        deriving_prf = prf if old_prf is None else old_prf
-        skeyseed = prf_of(deriving_prf, old_sk_d, shared_secret + nonces + additional_secrets)
     sizes = (
         prf_key_bytes(prf),
         suite.integrity_key_bytes,
@@ -122,7 +111,16 @@ def derive_ike_keys(
         suite.encryption_key_bytes,
         suite.encryption_key_bytes,
     )
-    keymat = prf_plus(deriving_prf, skeyseed, nonces + spi_i + spi_r, sum(sizes))
+    keymat = ike_keymat(
+        sum(sizes),
+        prf=prf,
+        nonces=nonce_i + nonce_r,
+        shared_secret=shared_secret,
+        spis=(spi_i, spi_r),
+        old_sk_d=old_sk_d,
+        old_prf=old_prf,
+        additional_secrets=additional_secrets,
+    )
     sk_d, sk_ai, sk_ar, sk_ei, sk_er = _cut(keymat, sizes)
     return IkeKeys(
         prf=prf,
@@ -135,6 +133,32 @@ def derive_ike_keys(
         sk_ei=sk_ei,
         sk_er=sk_er,
     )
+
+
+def ike_keymat(
+    length_bytes: int,
+    *,
+    prf: int,
+    nonces: bytes,
+    shared_secret: bytes,
+    spis: tuple[bytes, bytes],
+    old_sk_d: bytes | None,
+    old_prf: int | None,
+    additional_secrets: bytes,
+) -> bytes:
+    """Return the beginning of an IKE_SA's key material, which starts with SK_d. See `derive_ike_keys`."""
+    spi_i, spi_r = spis
+    if len(spi_i) != IKE_SPI_BYTES or len(spi_r) != IKE_SPI_BYTES:
+        raise KeymatInputError("an IKE SPI has 8 bytes")
+    if old_sk_d is None and (old_prf is not None or additional_secrets):
+        raise KeymatInputError("old PRF and additional secrets need the SK_d they go with")
+    if old_sk_d is None:
+        deriving_prf = prf
+        skeyseed = prf_of(deriving_prf, nonces, shared_secret)
+    else:
+        deriving_prf = prf if old_prf is None else old_prf
+        skeyseed = prf_of(deriving_prf, old_sk_d, shared_secret + nonces + additional_secrets)
+    return prf_plus(deriving_prf, skeyseed, nonces + spi_i + spi_r, length_bytes)
 
 
 def derive_child_keys(

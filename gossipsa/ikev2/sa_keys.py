@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.ikev2.keymat import ChildKeys, IkeKeys, derive_child_keys, derive_ike_keys
+from gossipsa.ikev2.keymat import ChildKeys, IkeKeys, derive_child_keys, derive_ike_keys, ike_keymat
+from gossipsa.ikev2.prf import prf_key_bytes
 from gossipsa.ipsec.security_association import ChildSa, IkeSa
 
 
@@ -37,8 +38,18 @@ def child_keys_of(ike_sa: IkeSa, child: ChildSa) -> ChildKeys:
     Raises:
         CallerError: a transform is unsupported or a length is invalid.
     """
+    sk_d = ike_keymat(
+        prf_key_bytes(ike_sa.prf),
+        prf=ike_sa.prf,
+        nonces=ike_sa.nonce_i + ike_sa.nonce_r,
+        shared_secret=ike_sa.shared_secret,
+        spis=(ike_sa.spis.initiator, ike_sa.spis.responder),
+        old_sk_d=ike_sa.old_sk_d,
+        old_prf=ike_sa.old_prf,
+        additional_secrets=ike_sa.additional_secrets or b"",
+    )
     return derive_child_keys(
-        sk_d=ike_keys_of(ike_sa).sk_d,
+        sk_d=sk_d,
         prf=ike_sa.prf,
         encryption=child.encryption,
         encryption_key_bits=child.encryption_key_bits,

@@ -31,7 +31,7 @@ from gossipsa.ipsec.security_association import ClientState
 
 FAILURES_MAX = 3
 """After this many failed imports, a client is released to its replicas."""
-_PAUSE_S = 0.04
+_PAUSE_S = 0.07
 """The interruption of traffic that the size of a batch aims at."""
 _FIRST_BATCH = 2
 _BATCH_MAX = 32

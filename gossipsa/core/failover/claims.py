@@ -202,7 +202,8 @@ class Claims(FailoverComponent):
         owned = self._replicator.get(claim.client)
         if owned is not None:
             return ClaimVerdict.OWNER_ALIVE, owned.record.epoch
-        record = self._store.get(claim.client)
+        # The copy stays encoded: a replica may have to answer thousands of claims a second.
+        record = self._store.peek(claim.client)
         if claim.epoch.boot != sender.boot:
             self._outbox.report(
                 "claim-refused",
@@ -218,7 +219,7 @@ class Claims(FailoverComponent):
         if record.owner != sender.gateway and not (context is not None and context.attempt.released):
             if self._peers.is_alive(record.owner):
                 # A restarted owner may have released the client to the claimant only, unaware of this copy.
-                self._notices.remind_restarted_owner(record)
+                self._notices.remind_restarted_owner(record.unpack())
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
             # mark: takeover-vetoed-by-probe
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):

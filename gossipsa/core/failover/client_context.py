@@ -26,6 +26,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, SaCounters
@@ -121,7 +122,7 @@ class Attempt(msgspec.Struct, eq=False):
     """True if any SAs of this takeover have been."""
 
     @classmethod
-    def of(cls, record: ClientRecord) -> Attempt:
+    def of(cls, record: ClientRecord | PackedRecord) -> Attempt:
         """Return a new attempt to take over `record`."""
         return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
 
@@ -801,7 +802,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         call, self.ended_call = self.ended_call, None
         return call
 
-    def begin_claims(self, record: ClientRecord) -> OthersClaims:
+    def begin_claims(self, record: ClientRecord | PackedRecord) -> OthersClaims:
         """Start to track other gateways' claims, from the ceilings in `record`."""
         self.claims = OthersClaims(record.epoch, {key.outbound_spi: key.ceiling for key in record.keys})
         return self.claims

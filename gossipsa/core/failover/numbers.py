@@ -32,6 +32,7 @@ from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild
 from gossipsa.core.model.failover_messages import ClientClaim
 from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Epoch, IpAddress
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -46,7 +47,7 @@ class TakerNumbers(FailoverComponent):
         super().__init__(shared)
         self._ledger = shared.ledger
 
-    def claim_granted(self, claim: ClientClaim, record: ClientRecord) -> None:
+    def claim_granted(self, claim: ClientClaim, record: ClientRecord | PackedRecord) -> None:
         """Record that another replica may take the client over, and send up to the claim's ceilings.
 
         Args:
@@ -118,7 +119,7 @@ class TakerNumbers(FailoverComponent):
         return ranges
 
 
-def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord) -> bool:
+def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord | PackedRecord) -> bool:
     """True if `claims` still applies: the epoch is the same, and only claims have raised the ceilings."""
     return claims.epoch == record.epoch and all(
         key.ceiling <= max(claims.known.get(key.outbound_spi, 0), claims.raised.get(key.outbound_spi, 0))

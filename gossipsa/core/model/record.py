@@ -209,19 +209,23 @@ class ClientRecord(Value, frozen=True):
 
     def with_ceilings(self, ceilings: Mapping[int, int]) -> ClientRecord:
         """Return the record with raised ceilings, given by outbound SPI. A ceiling is never lowered."""
-        keys = [
-            KeyNumbers(outbound_spi=key.outbound_spi, creator=key.creator, ceiling=ceiling)
-            if (ceiling := ceilings.get(key.outbound_spi, 0)) > key.ceiling
-            else key
-            for key in self.keys
-        ]
-        return msgspec.structs.replace(self, keys=tuple(keys))
+        return msgspec.structs.replace(self, keys=raised_keys(self.keys, ceilings))
 
     def counters_of(self, outbound_spi: int) -> SaCounters | None:
         for entry in self.counters:
             if entry.outbound_spi == outbound_spi:
                 return entry
         return None
+
+
+def raised_keys(keys: Iterable[KeyNumbers], ceilings: Mapping[int, int]) -> tuple[KeyNumbers, ...]:
+    """Return the keys with raised ceilings, given by outbound SPI. A ceiling is never lowered."""
+    return tuple(
+        KeyNumbers(outbound_spi=key.outbound_spi, creator=key.creator, ceiling=ceiling)
+        if (ceiling := ceilings.get(key.outbound_spi, 0)) > key.ceiling
+        else key
+        for key in keys
+    )
 
 
 def follows(known: tuple[SaCounters, ...], counters: tuple[SaCounters, ...]) -> bool:

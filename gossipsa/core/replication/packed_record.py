@@ -7,10 +7,20 @@ from __future__ import annotations
 
 import zlib
 from collections import OrderedDict
+from collections.abc import Mapping
 
 import msgspec
 
-from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version, follows, newer_counters, received_by
+from gossipsa.core.model.record import (
+    BROUGHT,
+    ClientRecord,
+    KeyNumbers,
+    Version,
+    follows,
+    newer_counters,
+    raised_keys,
+    received_by,
+)
 from gossipsa.core.replication.interning import Interned
 from gossipsa.core.replication.peer_index import PeerKeys, packed_addresses, peer_keys
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress, Secret
@@ -42,6 +52,8 @@ class Outline(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _OUTLINE = Decoder[Outline](Outline).decode
+_FIELDS = Decoder[list[object]](list[msgspec.Raw]).decode
+_KEYS_FIELD = Outline.__struct_fields__.index("keys")
 _DECODE = Decoder[ClientRecord](ClientRecord).decode
 _DECODE_COUNTERS = Decoder[tuple[SaCounters, ...]](tuple[SaCounters, ...]).decode
 
@@ -82,6 +94,16 @@ class PackedRecord(msgspec.Struct, gc=False):
     @property
     def version(self) -> Version:
         return (self.epoch, self.sequence)
+
+    @property
+    def is_brought(self) -> bool:
+        """As `ClientRecord.is_brought`."""
+        return self.sequence == BROUGHT
+
+    @property
+    def keys(self) -> tuple[KeyNumbers, ...]:
+        """As `ClientRecord.keys`."""
+        return self.outline().keys
 
     @property
     def received(self) -> int:
@@ -126,6 +148,12 @@ class PackedRecord(msgspec.Struct, gc=False):
     def outline(self) -> Outline:
         """Decode only the record's key numbers and its raw state, which is enough to compare versions."""
         return _OUTLINE(self.data)
+
+    def raise_ceilings(self, ceilings: Mapping[int, int]) -> None:
+        """Apply `ClientRecord.with_ceilings`, without decoding the client's state."""
+        fields = _FIELDS(self.data)
+        fields[_KEYS_FIELD] = raised_keys(self.keys, ceilings)
+        self.data = Secret(encode(fields))
 
     def count(self, counters: tuple[SaCounters, ...]) -> bool:
         """Merge newer counters like `ClientRecord.with_counters`. Return True if more traffic was

@@ -11,7 +11,7 @@ from gossipsa.core.model.replication_messages import Amendment, CounterUpdate, R
 from gossipsa.core.model.shards import shard_of
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.lane_ledger import KeyId, LaneLedger
-from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer, pack_data
+from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer
 from gossipsa.core.replication.peer_index import PeerKeys, peer_keys
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis, SaCounters
@@ -292,12 +292,8 @@ class RecordStore:
 
     def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
         """Record the highest sequence numbers, by outbound SPI, that a claiming standby may send."""
-        record = self.get(client)
-        if record is not None:
-            kept = self._records[client]
-            raised = record.with_ceilings(ceilings)
-            kept.data = pack_data(raised)
-            self._lately_read.note(client, kept, raised)
+        if (kept := self._records.get(client)) is not None:
+            kept.raise_ceilings(ceilings)
 
     def _succeed(
         self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]

@@ -24,7 +24,7 @@ _BEHIND_NAT = ClientKind(service="lan", is_masqueraded=True)
 _TIMEOUT_S = 600.0
 _NEVER_MS = 3_600_000
 _SAMPLE = 10
-_SAMPLE_INTERVAL_S = 0.05
+_SAMPLE_INTERVAL_S = 0.1
 _PINGS_AT_ONCE = 50
 
 
@@ -134,9 +134,10 @@ def _crowd(results: Path, kind: ClientKind) -> dict[str, Any]:
         sample = range(0, clients, clients // _SAMPLE)
         with crowd.pinging(sample, interval_s=_SAMPLE_INTERVAL_S):
             fault_ns = lab.power_cut("a")
+            # The sample's first replies are awaited here, because admin requests would load the gateways.
+            _await(lambda: all(crowd.first_reply_ns(each, after_ns=fault_ns) for each in sample), "replies")
             _await(lambda: sum(_owned(lab, name) for name in "bc") >= clients, "the takeover")
             _await(lambda: not any(_summary(lab, name).get("kernel_only") for name in "bc"), "the imports")
-            _await(lambda: all(crowd.first_reply_ns(each, after_ns=fault_ns) for each in sample), "replies")
         for start in range(0, clients, _PINGS_AT_ONCE):
             crowd.ping(range(start, min(start + _PINGS_AT_ONCE, clients)))
             time.sleep(0.05)

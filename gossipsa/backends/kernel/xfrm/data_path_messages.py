@@ -9,7 +9,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Hashable, Iterator
 from enum import Enum
-from socket import IPPROTO_ICMP, IPPROTO_ICMPV6
+from functools import lru_cache
+from socket import IPPROTO_ESP, IPPROTO_ICMP, IPPROTO_ICMPV6
 from typing import Any, NamedTuple
 
 from gossipsa.backends.kernel.backend import NewSa, SetNumbers, SetPacketLimit
@@ -17,7 +18,7 @@ from gossipsa.backends.kernel.data_paths import own_reqid
 from gossipsa.backends.kernel.number_setting import check_numbers
 from gossipsa.backends.kernel.prefix import covering_prefix
 from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
-from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm.messages import around_selector, encode
 from gossipsa.backends.kernel.xfrm.sa_messages import ring_after
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
@@ -32,9 +33,11 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     UserPolicyInfo,
     UserSaInfo,
     UserTemplate,
+    UserTemplateField,
     XfrmMessageType,
     family_of,
     pack_address,
+    pack_prefix,
 )
 from gossipsa.ipsec.security_association import MOBILITY_HEADER, ChildSa, ClientState, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
@@ -90,7 +93,7 @@ def kind_of(state: ClientState) -> Hashable | None:
     """Return a value that is equal for clients whose shapes are equal; None for an unsupported client."""
     children = []
     for child in state.children:
-        local, remote = (tuple(map(_form, each)) for each in (child.local_selectors, child.remote_selectors))
+        local, remote = tuple(map(_form, child.local_selectors)), tuple(map(_form, child.remote_selectors))
         if child.mode not in _MODES or not local or not remote or None in local or None in remote:
             return None
         cipher = (child.encryption, child.encryption_key_bits, child.integrity, child.esn)
@@ -110,7 +113,7 @@ def policies_of(child: ChildSa) -> Iterator[Policy]:
     for local in child.local_selectors:
         for remote in child.remote_selectors:
             protocols = {local.protocol, remote.protocol} - {0}
-            if local.start.version != remote.start.version or len(protocols) > 1:
+            if type(local.start) is not type(remote.start) or len(protocols) > 1:
                 continue
             family, protocol = family_of(local.start), max(protocols, default=0)
             here, there = _end(local), _end(remote)
@@ -144,21 +147,29 @@ def encode_policies(state: ClientState, child: ChildSa, shape: ChildShape) -> It
     local, remote = state.ike_sa.local.address, state.ike_sa.remote.address
     is_tunnel = child.mode is IpsecMode.TUNNEL
     here, there = (pack_address(local), pack_address(remote)) if is_tunnel else (bytes(16), bytes(16))
+    family, reqid, mode = family_of(local), own_reqid(child.inbound_spi), _MODES[child.mode]
     outbound, inbound = (
-        UserTemplate(
-            destination=destination,
-            spi=spi.to_bytes(4, "big"),
-            family=family_of(local),
-            source=source,
-            reqid=own_reqid(child.inbound_spi),
-            mode=_MODES[child.mode],
+        UserTemplateField.pack(
+            UserTemplate(to, spi.to_bytes(4, "big"), IPPROTO_ESP, family, source, reqid, mode)
         )
-        for source, destination, spi in ((here, there, child.outbound_spi), (there, here, child.inbound_spi))
+        for source, to, spi in ((here, there, child.outbound_spi), (there, here, child.inbound_spi))
     )
     for (direction, selector), (priority, flags) in zip(policies_of(child), shape.policies, strict=True):
-        template, sa = (outbound, shape.outbound) if direction == Direction.OUT else (inbound, shape.inbound)
-        body = UserPolicyInfo(SELECTOR.pack(*selector), priority=priority, direction=direction, flags=flags)
-        yield encode(XfrmMessageType.NEWPOLICY, body, [("XFRMA_TMPL", template), *_interface(sa)])
+        template, sa = (outbound, shape.outbound) if direction is Direction.OUT else (inbound, shape.inbound)
+        head, middle, tail = _policy_frame(direction, priority, flags, sa.interface_id)
+        yield bytearray().join((head, SELECTOR.pack(*selector), middle, template, tail))
+
+
+@lru_cache(maxsize=256)
+def _policy_frame(direction: Direction, priority: int, flags: int, interface_id: int) -> tuple[bytes, ...]:
+    """Return the parts of a NEWPOLICY before its selector, between that and its template, and after it."""
+    body = UserPolicyInfo(priority=priority, direction=direction, flags=flags)
+    message = encode(
+        XfrmMessageType.NEWPOLICY, body, [("XFRMA_TMPL", UserTemplate()), *_interface(interface_id)]
+    )
+    head, rest = around_selector(message)
+    middle, _, tail = rest.rpartition(UserTemplateField.pack(UserTemplate()))
+    return head, middle, tail
 
 
 def encode_policy_request(
@@ -166,7 +177,9 @@ def encode_policy_request(
 ) -> bytearray:
     """Encode a GETPOLICY or DELPOLICY."""
     body = UserPolicyId(selector=SELECTOR.pack(*policy.selector), direction=policy.direction)
-    return encode(kind, body, _interface(outbound if policy.direction == Direction.OUT else inbound))
+    return encode(
+        kind, body, _interface((outbound if policy.direction == Direction.OUT else inbound).interface_id)
+    )
 
 
 def key_attributes(sa: NewSa, *, is_encapsulated: bool) -> list[tuple[str, Any]]:
@@ -244,7 +257,7 @@ _End = tuple[bytes, int, bytes, bytes]
 
 def _end(selector: TrafficSelector) -> _End:
     prefix = covering_prefix(selector)
-    address = (prefix.leading << 128 - prefix.length).to_bytes(16, "big")
+    address = pack_prefix(prefix)
     if selector.from_port == selector.to_port:
         return address, prefix.length, selector.from_port.to_bytes(2, "big"), b"\xff\xff"
     return address, prefix.length, bytes(2), bytes(2)
@@ -256,5 +269,5 @@ def _selector(source: _End, destination: _End, family: int, protocol: int) -> Se
     )
 
 
-def _interface(sa: SaShape) -> list[tuple[str, Any]]:
-    return [("XFRMA_IF_ID", sa.interface_id)] if sa.interface_id else []
+def _interface(interface_id: int) -> list[tuple[str, Any]]:
+    return [("XFRMA_IF_ID", interface_id)] if interface_id else []

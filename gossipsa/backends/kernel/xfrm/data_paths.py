@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.kernel.backend import Answer, IkeDatagram
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix, prefix_of
@@ -39,6 +39,7 @@ from gossipsa.backends.kernel.xfrm.policies import (
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier
 from gossipsa.backends.kernel.xfrm.uapi import (
     UserPolicyId,
     UserTemplate,
@@ -48,7 +49,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     family_of,
 )
 from gossipsa.errors import CallerError, KernelError
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ClientState, ends_of
 
 SHAPE_LASTS_S = 30.0
 """After this time charon installs two clients again, because its configuration may have been reloaded."""
@@ -130,6 +131,12 @@ class XfrmDataPaths:
             answers[index], sas[index] = refusal, []
         added = await execute_groups(self._requests, sas, lambda _: "cannot add the client's SAs", done=())
         answers = [first or second for first, second in zip(answers, added, strict=True)]
+        self._associations.note_added(
+            carrier
+            for index, shape in shapes.items()
+            if answers[index] is None
+            for carrier in _carriers(paths[index].state, shape)
+        )
         # One counted packet may use many numbers, so these SAs need other limits: see `segmentation`.
         limits = [
             (index, limit)
@@ -187,6 +194,13 @@ def _encode_sas(path: NewDataPath, shapes: Shape) -> Iterator[bytearray]:
                 is_encapsulated=is_encapsulated(path.state),
                 now_s=now_s,
             )
+
+
+def _carriers(state: ClientState, shapes: Shape) -> Iterator[Carrier]:
+    for child, shape in zip(state.children, shapes, strict=True):
+        local, remote = ends_of(child, state.ike_sa)
+        sa_id = SaId(child.outbound_spi, remote)
+        yield Carrier(id=sa_id, source=local, mark=None, interface_id=shape.outbound.interface_id)
 
 
 def _encode_deletions(state: ClientState, shapes: Shape) -> Iterator[bytearray]:

@@ -13,6 +13,7 @@ from typing import Any
 from pyroute2.netlink import nla, nlmsg
 
 from gossipsa.backends.kernel.xfrm.uapi import (
+    SELECTOR,
     AeventIdField,
     AlgorithmField,
     AuthenticatorField,
@@ -136,22 +137,20 @@ MESSAGE_CLASSES: dict[int, type[nlmsg]] = {
 }
 
 
-class _PlainField:
-    """Packs a simple `struct` value, with the interface of `StructField`."""
-
-    def __init__(self, layout: str) -> None:
-        self._pack = struct.Struct(layout).pack
-
-    def encode_into(self, data: bytearray, offset: int, value: Any) -> int:
-        data.extend(self._pack(value))
-        return len(data)
-
-
-_PLAIN = {"uint32": _PlainField("=I"), "uint8": _PlainField("=B"), "address": _PlainField("=16s")}
+_PLAIN = {"uint32": struct.Struct("=I"), "uint8": struct.Struct("=B"), "address": struct.Struct("=16s")}
 _ATTRIBUTES = {
-    name: (int(kind), _PLAIN.get(layout) or getattr(_XfrmMessage, layout).fields[0][1])
+    name: (int(kind), (_PLAIN.get(layout) or getattr(_XfrmMessage, layout).fields[0][1]).pack)
     for kind, name, layout in _XfrmMessage.nla_map
 }
+_BODIES = {
+    kind: (
+        message.fields[0][1].layout.pack,
+        bytes(sum(struct.calcsize(each) for _, each in message.fields[1:])),
+    )
+    for kind, message in MESSAGE_CLASSES.items()
+}
+"""For each message type, the function that packs its structure, and the zeros that follow it."""
+_PADDING = tuple(bytes(-length % 4) for length in range(4))
 _HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
 _NLM_F_REQUEST = 1
@@ -173,16 +172,18 @@ def encode(
         attributes: names as in `_XfrmMessage.nla_map`, with their values.
         flags: NLM_F_* beside NLM_F_REQUEST.
     """
-    (_, first), *rest = MESSAGE_CLASSES[message_type].fields
-    data = bytearray(_HEADER.size)
-    first.encode_into(data, _HEADER.size, body)
-    data.extend(bytes(sum(struct.calcsize(layout) for _, layout in rest)))
+    pack_body, zeros = _BODIES[message_type]
+    parts = [pack_body(*body), zeros]
     for name, value in attributes:
-        kind, field = _ATTRIBUTES[name]
-        start = len(data)
-        data.extend(bytes(_ATTRIBUTE.size))
-        field.encode_into(data, start + _ATTRIBUTE.size, value)
-        _ATTRIBUTE.pack_into(data, start, len(data) - start, kind)
-        data.extend(bytes(-len(data) % 4))
-    _HEADER.pack_into(data, 0, len(data), message_type, flags | _NLM_F_REQUEST, 0, 0)
-    return data
+        kind, pack = _ATTRIBUTES[name]
+        packed = pack(value)
+        parts += (_ATTRIBUTE.pack(_ATTRIBUTE.size + len(packed), kind), packed, _PADDING[len(packed) % 4])
+    payload = b"".join(parts)
+    return bytearray(
+        _HEADER.pack(_HEADER.size + len(payload), message_type, _NLM_F_REQUEST | flags, 0, 0) + payload
+    )
+
+
+def around_selector(message: bytearray) -> tuple[bytes, bytes]:
+    """Return what precedes and follows the selector of a policy message, for use with other selectors."""
+    return bytes(message[: _HEADER.size]), bytes(message[_HEADER.size + SELECTOR.size :])

@@ -12,13 +12,15 @@ import errno
 import ipaddress
 import struct
 from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import product
+from socket import AF_INET, AF_INET6
 from typing import Any, NamedTuple
 
 from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.prefix import prefix_of
-from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, prefix_of
+from gossipsa.backends.kernel.xfrm.messages import around_selector, encode
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
@@ -37,7 +39,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     XfrmAttribute,
     XfrmMessageType,
     family_of,
-    pack_address,
+    pack_prefix,
     unpack_address,
 )
 from gossipsa.errors import KernelError
@@ -53,7 +55,7 @@ _OWN_USERS = frozenset({BLOCK_USER, GUARD_USER})
 _USER = struct.Struct("=I")
 _USER_OFFSET = SELECTOR.size - _USER.size
 _INFO_BYTES = UserPolicyInfoField.layout.size
-_ANY: tuple[Network, ...] = (ipaddress.IPv4Network("0.0.0.0/0"), ipaddress.IPv6Network("::/0"))
+_ANY = (Prefix(32, 0, 0), Prefix(128, 0, 0))
 _INBOUND = (Direction.IN, Direction.FORWARD)
 _GONE = (errno.ENOENT, errno.ESRCH)
 
@@ -193,7 +195,7 @@ class Policies:
         )
 
     def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:
-        for selector in block.destinations:
+        for selector in block.destinations if self._left_wide else ():
             yield from self._left_wide.pop(covering_network(selector), ())
 
     async def delete_others(
@@ -282,8 +284,8 @@ def _describe(block: OutboundBlock) -> str:
 
 def block_selectors(block: OutboundBlock) -> list[Selector]:
     """Return the selectors of a block: each source with each destination of its address family, all ports."""
-    destinations = dict.fromkeys(map(covering_network, block.destinations))
-    return drop_selectors(destinations, dict.fromkeys(map(covering_network, block.sources)), user=BLOCK_USER)
+    destinations = dict.fromkeys(map(covering_prefix, block.destinations))
+    return _selectors(destinations, dict.fromkeys(map(covering_prefix, block.sources)), BLOCK_USER)
 
 
 def _mirrored(selector: Selector) -> Selector:
@@ -299,18 +301,22 @@ def drop_selectors(
     destinations: Iterable[Network], sources: Collection[Network], *, user: int
 ) -> list[Selector]:
     """Return a selector for each pair of source and destination. No sources means any source."""
+    return _selectors(map(prefix_of, destinations), [*map(prefix_of, sources)], user)
+
+
+def _selectors(destinations: Iterable[Prefix], sources: Collection[Prefix], user: int) -> list[Selector]:
     return [
         Selector(
-            destination=pack_address(destination.network_address),
-            source=pack_address(source.network_address),
-            family=family_of(destination.network_address),
-            destination_prefix_bits=destination.prefixlen,
-            source_prefix_bits=source.prefixlen,
+            pack_prefix(destination),
+            pack_prefix(source),
+            family=AF_INET if destination.width == 32 else AF_INET6,
+            destination_prefix_bits=destination.length,
+            source_prefix_bits=source.length,
             user=user,
         )
         for destination in destinations
         for source in sources or _ANY
-        if source.version == destination.version
+        if source.width == destination.width
     ]
 
 
@@ -318,13 +324,14 @@ def encode_block(
     selector: Selector, *, priority: int, interface_id: int, direction: Direction = Direction.OUT
 ) -> bytearray:
     """Encode the NEWPOLICY that drops traffic matching a selector."""
-    body = UserPolicyInfo(
-        selector=SELECTOR.pack(*selector),
-        priority=priority,
-        direction=direction,
-        action=Action.BLOCK,
-    )
-    return encode(XfrmMessageType.NEWPOLICY, body, _interface(interface_id))
+    head, tail = _block_frame(priority, interface_id, direction)
+    return bytearray(head + SELECTOR.pack(*selector) + tail)
+
+
+@lru_cache(maxsize=256)
+def _block_frame(priority: int, interface_id: int, direction: Direction) -> tuple[bytes, bytes]:
+    body = UserPolicyInfo(priority=priority, direction=direction, action=Action.BLOCK)
+    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, _interface(interface_id)))
 
 
 def encode_unblock(

@@ -57,6 +57,8 @@ class SecurityAssociations:
         self._changing = trio.Lock()
         """Serialises changes, because each message is built from the SA's previous state."""
         self._fences: dict[SaId, SetPacketLimit] = {}
+        self._added: dict[SaId, Carrier] = {}
+        """See `note_added`."""
         self.has_fences = trio.Event()
         self.on_renumbered: Callable[[SaId, int], None] | None = None
         """Called when an SA's packet counter has been set to a sequence number."""
@@ -83,7 +85,13 @@ class SecurityAssociations:
 
     async def find_carriers(self, ids: Sequence[SaId]) -> list[Carrier]:
         """Return the given SAs that exist, with their marks and interface IDs. Raises KernelError."""
-        return _present(await self._look_up(ids, decode_carrier))
+        unknown = [sa_id for sa_id in ids if sa_id not in self._added]
+        known = [carrier for sa_id in ids if (carrier := self._added.pop(sa_id, None)) is not None]
+        return known + _present(await self._look_up(unknown, decode_carrier))
+
+    def note_added(self, carriers: Iterable[Carrier]) -> None:
+        """Remember outbound SAs that gossipsa has just added, to save `find_carriers` a lookup."""
+        self._added.update((carrier.id, carrier) for carrier in carriers)
 
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         async with self._changing:
@@ -169,6 +177,8 @@ class SecurityAssociations:
 
     async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
+        for sa_id in ids:
+            self._added.pop(sa_id, None)
 
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
             """Delete the SAs at these indexes, and return the indexes that were not found."""

@@ -14,6 +14,7 @@ from ipaddress import IPv4Address, IPv6Address
 from socket import AF_INET, AF_INET6
 from typing import Any, ClassVar, NamedTuple
 
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.identifiers import IpAddress
 
 IPPROTO_ESP = 50
@@ -275,10 +276,15 @@ class StructField:
     value_type: ClassVar[Callable[..., Any]]
 
     @classmethod
+    def pack(cls, value: tuple[Any, ...]) -> bytes:
+        return cls.layout.pack(*value)
+
+    @classmethod
     def encode_into(cls, data: bytearray, offset: int, value: tuple[Any, ...]) -> int:
         """Append `value` to `data`, whose length is `offset`. Returns the offset after it."""
-        data.extend(cls.layout.pack(*value))
-        return offset + cls.layout.size
+        packed = cls.pack(value)
+        data.extend(packed)
+        return offset + len(packed)
 
     @classmethod
     def decode_from(cls, data: bytes, offset: int) -> tuple[Any, int]:
@@ -345,11 +351,9 @@ class ReplayStateEsnField(StructField):
     layout = struct.Struct("=6I")
 
     @classmethod
-    def encode_into(cls, data: bytearray, offset: int, value: tuple[Any, ...]) -> int:
+    def pack(cls, value: tuple[Any, ...]) -> bytes:
         words, *numbers = value
-        data.extend(cls.layout.pack(len(words), *numbers))
-        data.extend(struct.pack(f"={len(words)}I", *words))
-        return offset + cls.layout.size + 4 * len(words)
+        return cls.layout.pack(len(words), *numbers) + struct.pack(f"={len(words)}I", *words)
 
     @classmethod
     def decode_from(cls, data: bytes, offset: int) -> tuple[ReplayStateEsn, int]:
@@ -363,13 +367,11 @@ class _AlgorithmField(StructField):
     """Packs an algorithm structure, which has the key's length in bits and is followed by the key."""
 
     @classmethod
-    def encode_into(cls, data: bytearray, offset: int, value: tuple[Any, ...]) -> int:
+    def pack(cls, value: tuple[Any, ...]) -> bytes:
         name, key, icv_bits = value
         # xfrm_algo has no field for the ICV length.
         sizes = (len(key) * 8, icv_bits) if cls.layout.size > ALGORITHM_NAME_BYTES + 4 else (len(key) * 8,)
-        data.extend(cls.layout.pack(name, *sizes))
-        data.extend(key)
-        return offset + cls.layout.size + len(key)
+        return b"".join((cls.layout.pack(name, *sizes), key))
 
     @classmethod
     def decode_from(cls, data: bytes, offset: int) -> tuple[Algorithm, int]:
@@ -389,12 +391,17 @@ class AuthenticatorField(_AlgorithmField):
 
 def family_of(address: IpAddress) -> int:
     """AF_INET or AF_INET6."""
-    return AF_INET if address.version == 4 else AF_INET6
+    return AF_INET if isinstance(address, IPv4Address) else AF_INET6
 
 
 def pack_address(address: IpAddress) -> bytes:
     """Encode an address as an xfrm_address_t."""
     return address.packed.ljust(16, b"\0")
+
+
+def pack_prefix(prefix: Prefix) -> bytes:
+    """Encode a network's first address as an xfrm_address_t."""
+    return (prefix.leading << 128 - prefix.length).to_bytes(16, "big")
 
 
 def unpack_address(packed: bytes, family: int) -> IpAddress:
