@@ -59,7 +59,12 @@ class Coordinator(FailoverComponent):
         self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
-            shared, turns=turns, numbers=numbers, calls_client_of=calls_client_of, open_doors=open_doors
+            shared,
+            turns=turns,
+            numbers=numbers,
+            calls_client_of=calls_client_of,
+            open_doors=open_doors,
+            is_vetoed=self._dead_gateways.is_vetoed,
         )
 
     # Queries
@@ -157,6 +162,7 @@ class Coordinator(FailoverComponent):
         """Handle a gateway that is declared dead. Takeovers begin once its IKE daemon is silent too."""
         self._gateway_lost(name, now_ns)
         if not self._is_leaving:
+            self.takeovers.replica_failed(now_ns=now_ns)
             self._dead_gateways.failed(name)
             self.tick(now_ns=now_ns)
 

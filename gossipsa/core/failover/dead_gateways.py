@@ -160,8 +160,12 @@ class DeadGateways(FailoverComponent):
         return earliest(*[dead.unbegun.next_due_ns() for dead in self._gateways.values()])
 
     def _may_have_clients_of(self, name: GatewayName) -> bool:
-        """True if there are copies of the gateway's clients, or its clients may arrive with tickets."""
-        return self._store.has_any_of(name) or self._awaits_clients_of(name)
+        """True if there are copies of the gateway's clients, or its clients may arrive with tickets.
+
+        Any gateway may also have taken over a client that this one has released.
+        """
+        has_any_of = self._store.has_any_of
+        return has_any_of(name) or self._awaits_clients_of(name) or has_any_of(self._me.gateway)
 
     def _watch(self, name: GatewayName) -> None:
         addresses = self._peers.ike_addresses(name) or self._addresses_in_records(name)

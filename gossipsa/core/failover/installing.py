@@ -29,6 +29,9 @@ from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 _UNTAKEN_MAX = 16
+_MISSED_MAX = 3
+"""How many of its owner's last requests a client may have missed. After a restart, the owner's IKE daemon
+sends above a request that may have been lost, and gossipsa fills that gap only a second later."""
 
 
 class Installs(FailoverComponent):
@@ -99,6 +102,7 @@ class Installs(FailoverComponent):
     def _redirect_for(self, case: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
         """Build the exchange with a client whose `state` has this gateway's endpoints. Raises CallerError."""
         local, addresses = state.ike_sa.local, self._advertised_addresses
+        # mark: missed-requests-tried
         return Redirect(
             state,
             local=local,
@@ -110,6 +114,7 @@ class Installs(FailoverComponent):
             earlier=case.attempt.redirect,
             paths=addresses.paths_from(local.address),
             is_old=record.is_brought,
+            lost_max=_MISSED_MAX,
         )
 
     def uninstall(self, case: ClientContext) -> None:

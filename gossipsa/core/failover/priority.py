@@ -34,8 +34,8 @@ _TURN_MARGIN_NS = 250 * _MS
 _TURN_JITTER_NS = 50 * _MS
 _ELSEWHERE_NS = 10_000 * _MS
 """How long a client is left to another gateway that holds its service address, or is about to."""
-_AFTER_REPLICAS_NS = 2_000 * _MS
-"""A former owner waits this much longer than the replicas, which have lanes and need no rekey first."""
+FORMER_OWNER_WAIT_NS = _ELSEWHERE_NS + 2_000 * _MS
+"""A former owner waits longer than the replicas, which have lanes and need no rekey first."""
 _NEAR_NS = 20 * _MS
 """Replicas within this round-trip time may share clients, which notice no difference between them."""
 _BUSY_NS = 500 * _MS
@@ -82,9 +82,7 @@ class TakeoverPriority(FailoverComponent):
 
     def former_owner_wait_ns(self, address: IpAddress) -> int:
         """Return how long to leave a released client to its replicas, or 0 if its service address is back."""
-        return (
-            0 if self._advertised_addresses.is_address_here(address) else _ELSEWHERE_NS + _AFTER_REPLICAS_NS
-        )
+        return 0 if self._advertised_addresses.is_address_here(address) else FORMER_OWNER_WAIT_NS
 
     def is_left_to_replicas(self, kept: PackedRecord) -> bool:
         """True for the copy of a client released here, if a replica is live and the address is not back.

@@ -19,6 +19,7 @@ With a window size of one (RFC 7296 section 2.3), the client expects one of a fe
 - n, the next ID according to the record;
 - n - 1, if the dead gateway's last request never arrived, as when it first lost the path to its clients and
   sent liveness checks;
+- n - 2 or n - 3, if that happened before a restart of its IKE daemon or gossipsa;
 - n + 1 or higher, if the dead gateway sent requests that it could not replicate.
 
 The client ignores any other ID or repeats its cached response, and neither changes its state. So the most

@@ -22,13 +22,14 @@ from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
-from gossipsa.core.failover.priority import InstallQueue, TakeoverPriority
+from gossipsa.core.failover.priority import FORMER_OWNER_WAIT_NS, InstallQueue, TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.failover.states import AWAITING_CLIENT, INSTALLED, Event, State
 from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
+from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -43,6 +44,8 @@ _SCOUTS = 8
 """Clients that are contacted while others wait to be installed, to learn whether packets arrive here."""
 _REFUSED_NS = 500_000_000
 """Delay before the first retry for a client of a service address whose installation failed."""
+_PROBED_NS = 1_000_000_000
+"""Liveness probes have normally decided within this time whether a dead gateway's IKE daemon is running."""
 _ANSWERED_WITHIN_NS = 500_000_000
 """Slower responses are not used as timing samples: the client probably missed the first transmission."""
 
@@ -58,12 +61,14 @@ class Takeovers(FailoverComponent):
         numbers: TakerNumbers,
         calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
+        is_vetoed: Callable[[GatewayName], bool] = lambda _: False,
     ) -> None:
         super().__init__(shared)
         self._priority = turns
         self._numbers = numbers
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
+        self._is_vetoed = is_vetoed
         self._forwarding = EarlyForwarding(shared, numbers=numbers, before_sending=calls_client_of)
         self._installs = Installs(shared, numbers=numbers, forwarding=self._forwarding)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
@@ -118,22 +123,40 @@ class Takeovers(FailoverComponent):
         return True
 
     def stand_by(self, record: ClientRecord, *, now_ns: int) -> None:
-        """Make this gateway the last standby of a client that it released because the service address left.
+        """Make this gateway the last standby of a client that it has released.
 
-        The replicas may die before one of them has taken the client over, and the address may come back. The
+        The replicas may die before one of them has taken the client over, and its address may come back. The
         copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
         turn comes. The copy has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
 
-        A stranded client gets such a copy too, and is taken over at once.
+        A stranded client is taken over at once.
         """
         is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
-        address, told = record.state.ike_sa.local.address, self._advertised_addresses
-        has_left = told.is_service_address(address) and not told.is_address_here(address)
-        if (has_left or self.is_stranded(record)) and not self._peers.is_draining(self._me.gateway):
-            self._store.put(RecordCopy(record=record))
-            self.begin(record, now_ns=now_ns).attempt.owner_released()
+        if self._peers.is_draining(self._me.gateway):
+            return
+        self._store.put(RecordCopy(record=record))
+        if self.is_stranded(record):
+            context = self.begin(record, now_ns=now_ns)
+        else:
+            # A service address that is still here is about to follow the client to a replica.
+            # mark: client-kept-while-its-address-leaves
+            context = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
+            self._contexts.wait(context, until_ns=now_ns + FORMER_OWNER_WAIT_NS)
+        context.attempt.owner_released()
+
+    def replica_failed(self, *, now_ns: int) -> None:
+        """Shorten the wait for released clients that have no live replica left."""
+        is_service_address = self._advertised_addresses.is_service_address
+        for client in self._store.clients_of(self._me.gateway):
+            context, kept = self._contexts.being_taken(client), self._store.peek(client)
+            if context is None or kept is None or context.state is not State.WAITING:
+                continue
+            # A client of a service address is taken over when the address comes back.
+            if not is_service_address(kept.address) and not self._priority.is_left_to_replicas(kept):
+                # mark: released-client-taken-back
+                self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
 
     def is_stranded(self, record: ClientRecord) -> bool:
         """True if other clients keep a released client's service address here, so no replica can reach it."""
@@ -256,18 +279,26 @@ class Takeovers(FailoverComponent):
         """Timeout of `waiting`: claim the client, unless it is better left to another replica.
 
         A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
-        owner's clients. A copy made by `stand_by` is dropped if a replica is live.
+        owner's clients. A copy made by `stand_by` is dropped if a replica is live, and waits while a
+        replica's IKE daemon may be serving the client.
         """
         kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
             self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
             return
-        if kept is not None and context.attempt.promised == kept.epoch:
+        if kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
+            until_ns = now_ns + _PROBED_NS
+        elif kept is not None and context.attempt.promised == kept.epoch:
             until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)
         if now_ns < until_ns:
             self._contexts.wait(context, until_ns=until_ns)
         else:
             self.take_turn(context, now_ns)
+
+    def _may_be_served(self, kept: PackedRecord) -> bool:
+        if self._advertised_addresses.is_address_here(kept.address):
+            return False
+        return any(self._is_vetoed(holder.gateway) for holder in kept.replicas)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
         """Claim a client whose turn has come (claims.py), now or as soon as there is room."""

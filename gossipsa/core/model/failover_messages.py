@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
@@ -11,7 +11,7 @@ from gossipsa.core.model.record import ClientRecord, Sequence
 from gossipsa.core.model.replication_messages import CounterUpdate, ListLength, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import U32, U64, Endpoint, Epoch, IpAddress, SentClient, SentName
-from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId
+from gossipsa.ipsec.security_association import CHILDREN_MAX, IkeSpis, MessageId
 from gossipsa.wire.codec import Value
 
 
@@ -76,6 +76,9 @@ class EndClaims(Value, frozen=True, tag=8):
 class Ownership(Value, frozen=True):
     """The owner of a client, and the epoch of that ownership."""
 
+    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
+    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa",)
+
     client: SentClient
     owner: SentName
     epoch: Epoch
@@ -83,6 +86,8 @@ class Ownership(Value, frozen=True):
     """`ClientRecord.obeyed`, if known: when the client last confirmed this owner, as an IKE message ID."""
     connection: RecordVersion | None = None
     """The owner's record, if that has another client ID because the client reconnected."""
+    ike_sa: IkeSpis | None = None
+    """The IKE_SA of `connection`. It is the receiver's own if the owner found the client without a record."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Ownership:
@@ -104,6 +109,7 @@ class Ownership(Value, frozen=True):
             epoch=Epoch.above(old.epoch.counter, record.epoch.boot),
             obeyed=record.obeyed,
             connection=RecordVersion.of(record),
+            ike_sa=record.state.ike_sa.spis,
         )
 
 
