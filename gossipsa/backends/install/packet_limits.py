@@ -93,8 +93,8 @@ def fences_as_before(state: ClientState, sas: Sas) -> tuple[list[SetPacketLimit]
     numbers: list[SetNumbers] = []
     for child in state.children:
         outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
-        # The margin must leave one number free, or the packet limit would expire the restored SA.
-        sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound) - 1))
+        # Near the limit, the margin takes all remaining numbers. The next packet then causes a rekey.
+        sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound)))
         limits.append(limit_as_before(outbound, sent=sent))
         numbers.append(SetNumbers(id=outbound.id, sent=sent))
         numbers.append(

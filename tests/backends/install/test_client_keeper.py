@@ -276,7 +276,7 @@ async def test_unfenced_creator_is_restored_below_the_shared_region(sent: int) -
 
     assert isinstance(answer, ClientRestored)
     assert bench.outbound(state).packet_limit == CREATOR_LAST
-    assert sent < bench.outbound(state).sent < CREATOR_LAST
+    assert bench.outbound(state).sent == min(sent + SENT_MARGIN, CREATOR_LAST)
 
 
 async def test_ike_daemon_that_refuses_to_wait_for_a_request_is_reported() -> None:
