@@ -19,6 +19,8 @@ class Model:
     rules: tuple[str, ...]
     ends: bool = False
     """True if every run must terminate, so that the model's final assertions are always reached."""
+    is_small: bool = False
+    """True if the search takes less time than optimising its program would."""
 
     @property
     def name(self) -> str:
@@ -48,7 +50,26 @@ TICKETS = Model(
     path=Path(__file__).with_name("tickets.pml"),
     rules=("VETO", "CLAIM", "SIGNATURE", "COOKIE", "REPLACEMENT"),
 )
-MODELS = (TAKEOVER, ADDRESSES, TICKETS)
+DEFERRED_IMPORT = Model(
+    path=Path(__file__).with_name("deferred_import.pml"),
+    rules=(
+        "FIRST_BLOCK",
+        "LANE",
+        "BLOCK",
+        "INBOUND_BLOCK",
+        "MARGIN",
+        "LIMIT",
+        "NUMBERS",
+        "WINDOW",
+        "STAYING_BLOCKED",
+        "CONFIRMATION",
+        "PIN",
+        "ADOPTION_CHECK",
+        "REMOVAL",
+    ),
+    is_small=True,
+)
+MODELS = (TAKEOVER, ADDRESSES, TICKETS, DEFERRED_IMPORT)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)
@@ -101,7 +122,7 @@ def search(
         for command in (
             ["spin", "-a", *definitions, str(model.path)],
             # With a rule disabled the search is short, and optimising would cost more than it saves.
-            ["cc", "-O1" if without is None else "-O0", *searched, "-o", "pan", "pan.c"],
+            ["cc", "-O0" if without or model.is_small else "-O1", *searched, "-o", "pan", "pan.c"],
         ):
             _run(command, directory, timeout_s)
         output = _run(
