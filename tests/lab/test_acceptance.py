@@ -19,7 +19,7 @@ pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
 CUTS = ("first cut", "second cut")
-LONG = ("frr", "tutorial", "agent", "site", "faults")
+LONG = ("frr", "cloud", "tutorial", "agent", "site", "faults")
 
 
 def _drill(deployment, system):

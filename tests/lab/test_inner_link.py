@@ -10,7 +10,14 @@ _OUTAGE_MAX_S = 4.0
 """Less than the time for which the scenario watches."""
 
 
-@pytest.fixture(scope="module", params=["one", "fifty", "address_one", "address_fifty"])
+@pytest.fixture(
+    scope="module",
+    params=[
+        "one",
+        "address_fifty",
+        *(pytest.param(name, marks=pytest.mark.long) for name in ("fifty", "address_one")),
+    ],
+)
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
     return run_scenario(f"inner_link_{request.param}", timeout_s=240)
 

@@ -7,7 +7,7 @@ from tests.lab.conftest import Findings, RunScenario
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
-@pytest.fixture(scope="module", params=["", "_gossipsa_killed", "_charon_killed"])
+@pytest.fixture(scope="module", params=["", "_ipv6", "_gossipsa_killed", "_charon_killed"])
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
     return run_scenario(f"kernel_first{request.param}", timeout_s=300)
 
@@ -16,6 +16,11 @@ def test_most_clients_have_traffic_before_their_import(findings: Findings) -> No
     imported = sum(findings["reported"][name].get("client-imported", 0) for name in "bc")
     assert imported > len(findings["clients"]) // 2
     assert findings.get("imported_before", 0) < imported
+
+
+def test_only_clients_of_a_service_address_have_traffic_before_they_answer(findings: Findings) -> None:
+    early = sum(findings["reported"][name].get("client-forwarding", 0) for name in "bc")
+    assert early == 0 if "drained_s" in findings else early > len(findings["clients"]) // 2
 
 
 def test_every_client_can_rekey_with_its_new_owner(findings: Findings) -> None:

@@ -17,8 +17,14 @@ from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix
-from gossipsa.core.model.effects import KeepAddresses
-from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientNotImported, Input
+from gossipsa.core.model.effects import KeepAddresses, StartForwarding
+from gossipsa.core.model.inputs import (
+    ClientActivated,
+    ClientImported,
+    ClientNotImported,
+    ForwardingStarted,
+    Input,
+)
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.installer import Installer
 from gossipsa.identifiers import ClientId
@@ -91,6 +97,37 @@ async def test_traffic_flows_before_the_import_and_continues_above_its_numbers()
     _assert_numbers_rise(bench, state)
     assert bench.outbound(state).packet_limit == LAST
     assert not bench.installer.kernel_only
+
+
+@pytest.mark.parametrize("is_direct", [True, False])
+async def test_traffic_flows_before_the_activation_once_forwarding_has_started(is_direct) -> None:
+    bench = Bench()
+    bench.installer.kernel_only.paths = _Paths(bench) if is_direct else None
+    client, state = bench.client(1)
+    await bench.installer.install([install_of(client, state)])
+    bench.kernel.send_traffic()
+    assert not bench.escaped(state)
+
+    answers = await bench.installer.start_forwarding([StartForwarding(client, EPOCH, state)])
+    bench.kernel.send_traffic()
+    before = len(bench.escaped(state))
+    await bench.installer.let_through([activate_of(client, state)])
+    bench.kernel.send_traffic()
+
+    assert answers == (ForwardingStarted(client=client, epoch=EPOCH),)
+    assert len(bench.escaped(state)) > before > 0
+    _assert_numbers_rise(bench, state)
+    assert bench.installer.called == 0
+
+
+async def test_a_client_whose_installation_failed_is_not_forwarded() -> None:
+    bench = Bench()
+    bench.ike.refuses.add("import")
+    client, state = bench.client(1)
+    await bench.installer.install([install_of(client, state)])
+
+    assert await bench.installer.start_forwarding([StartForwarding(client, EPOCH, state)]) == ()
+    assert not await bench.kernel.routes()
 
 
 async def test_a_bounded_number_of_requests_is_delivered_again_after_the_activation() -> None:

@@ -64,6 +64,14 @@ def test_what_is_packed_comes_out_as_it_went_in(record: ClientRecord) -> None:
     assert (packed.version, packed.parts) == (record.version, record.parts)
 
 
+@given(records(), st.integers(0, 2**31 - 1))
+def test_ceilings_are_raised_as_in_the_record_itself(record, ceiling) -> None:
+    packed, ceilings = Packer().pack(record), {key.outbound_spi: ceiling for key in record.keys[:1]}
+    packed.raise_ceilings(ceilings)
+    assert packed.data == Packer().pack(record.with_ceilings(ceilings)).data
+    assert (packed.keys, packed.is_brought) == (record.with_ceilings(ceilings).keys, record.is_brought)
+
+
 @given(records(), READINGS)
 def test_counters_are_counted_as_in_the_record_itself(
     record: ClientRecord, readings: list[tuple[SaCounters, ...]]

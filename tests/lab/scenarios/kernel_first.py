@@ -31,6 +31,11 @@ def kernel_first_gossipsa_killed(results: Path) -> dict[str, Any]:
     return _take_over(results, _BEHIND_NAT, _restart_gossipsa)
 
 
+def kernel_first_ipv6(results: Path) -> dict[str, Any]:
+    """The same by service address, with IPv6 outside, both families inside and no NAT."""
+    return _take_over(results, ClientKind(service="lan", outside=6, inside=(4, 6)), _rekey_early)
+
+
 def kernel_first_charon_killed(results: Path) -> dict[str, Any]:
     """The same by service address. The new owner's charon is killed while it imports the clients."""
     return _take_over(results, _BEHIND_NAT, _restart_charon)
