@@ -22,8 +22,9 @@ from gossipsa.identifiers import ClientId, IpAddress
 if TYPE_CHECKING:
     from gossipsa.backends.conntrack.table import ConntrackTable
 
-_GATHER_S = 0.1
-"""Events are read in batches. A connection that opens and closes within one is never replicated."""
+_GATHER_S = 0.25
+"""The pause after a batch of events. Each batch costs a message to every replica, and a connection that opens
+and closes within one is never replicated."""
 _FIRST_LISTING_S = 2.0
 """By then, a restarted daemon has usually adopted its clients."""
 _LISTING_PAUSE_S = 10.0

@@ -131,7 +131,9 @@ def _connect(sources: Sequence[str], seconds: int) -> None:
     began_s = time.monotonic()
     with socket.create_server(("127.0.0.1", 0)) as server:
         for number in range(RATE * seconds):
-            time.sleep(max(0, began_s + number / RATE - time.monotonic()))
+            # Even a sleep of 0 s would give up the processor, and lower the rate on a busy machine.
+            if (ahead_s := began_s + number / RATE - time.monotonic()) > 0:
+                time.sleep(ahead_s)
             client = socket.socket()
             client.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
             client.bind((sources[number % len(sources)], 0))

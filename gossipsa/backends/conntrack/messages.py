@@ -10,6 +10,7 @@ import socket
 import struct
 from collections.abc import Mapping
 from functools import cache
+from operator import itemgetter
 
 from gossipsa.backends.kernel.xfrm.netlink import HEADER, NLM_F_CREATE, NLM_F_REQUEST, NetlinkFormatError
 from gossipsa.core.model.flows import (
@@ -37,20 +38,24 @@ _TCP_FLAGS = bytes([0x0A, 0x0A])
 """SACK_PERM and BE_LIBERAL, as value and mask. Sequence numbers are not replicated, so the kernel must not
 check the windows of a written entry."""
 _NFGENMSG_BYTES = 4
-_TCP_STATE_OFFSET = 8
-"""In CTA_PROTOINFO, after the headers of CTA_PROTOINFO_TCP and CTA_PROTOINFO_TCP_STATE."""
+_TCP_STATE_OFFSET = 12
+"""From the start of CTA_PROTOINFO: after its header, and those of CTA_PROTOINFO_TCP and its state."""
 
 _ATTRIBUTE = struct.Struct("=HH")
 _TUPLES = {
-    layout.size: (layout, protocols)
+    struct.calcsize(layout): (struct.Struct(2 * layout), protocols)
     for layout, protocols in (
-        (struct.Struct("8x4s4x4s8xc7x2s6x2s0s2x"), (TCP, UDP)),
-        (struct.Struct("8x4s4x4s8xc7x2s6xc7xc3x"), (ICMP,)),
-        (struct.Struct("8x16s4x16s8xc7x2s6x2s0s2x"), (TCP, UDP)),
-        (struct.Struct("8x16s4x16s8xc7x2s6xc7xc3x"), (ICMPV6,)),
+        ("H10x4s4x4s8xc7x2s6x2s0s2x", (TCP, UDP)),
+        ("H10x4s4x4s8xc7x2s6xc7xc3x", (ICMP,)),
+        ("H10x16s4x16s8xc7x2s6x2s0s2x", (TCP, UDP)),
+        ("H10x16s4x16s8xc7x2s6xc7xc3x", (ICMPV6,)),
     )
 }
-"""By size: the values in a tuple attribute, whose parts the kernel always writes in the same order."""
+"""By the size of a tuple attribute: the size and values of both tuples, and the possible protocols. The
+kernel starts each message with the tuples, and always writes their parts in the same order."""
+_ORIGINAL, _REPLY = itemgetter(3, 1, 2, 4, 5, 6), itemgetter(10, 8, 9, 11, 12, 13)
+"""Put those values in the order of a `Flow`'s tuples."""
+_REPLY_SIZE = 7
 
 Buffer = bytes | bytearray | memoryview
 
@@ -61,52 +66,43 @@ def decode_flow(buffer: Buffer, start: int, end: int) -> Flow | None:
     Raises:
         NetlinkFormatError: a length field is invalid.
     """
-    found: dict[int, tuple[int, int]] = {}
     start += _NFGENMSG_BYTES
-    while start + _ATTRIBUTE.size <= end:
+    if end - start < _ATTRIBUTE.size or not (found := _TUPLES.get(_ATTRIBUTE.unpack_from(buffer, start)[0])):
+        return None
+    tuples, protocols = found
+    if end - start < tuples.size:
+        raise NetlinkFormatError("ctnetlink message ends within its tuples")
+    values = tuples.unpack_from(buffer, start)
+    original = b"".join(_ORIGINAL(values))
+    # A tuple with a zone of its own is longer.
+    if original[0] not in protocols or values[0] != values[_REPLY_SIZE]:
+        return None
+    is_answered, mark, tcp_state = False, 0, 0
+    start += tuples.size
+    while end - start >= _ATTRIBUTE.size:
         size, kind = _ATTRIBUTE.unpack_from(buffer, start)
         if not _ATTRIBUTE.size <= size <= end - start:
             raise NetlinkFormatError("ctnetlink attribute has a wrong length")
-        found[kind & ~_NESTED] = (start + _ATTRIBUTE.size, start + size)
+        if kind == _STATUS:
+            is_answered = bool(buffer[start + size - 1] & _SEEN_REPLY)
+        elif kind == _MARK:
+            mark = int.from_bytes(buffer[start + size - 4 : start + size])
+        elif kind == _PROTOINFO | _NESTED and size > _TCP_STATE_OFFSET:
+            tcp_state = buffer[start + _TCP_STATE_OFFSET]
+        elif kind == _ZONE:
+            return None
         start += (size + 3) & ~3
-    original = _decode_tuple(buffer, *found.get(_TUPLE_ORIG, (0, 0)))
-    reply = _decode_tuple(buffer, *found.get(_TUPLE_REPLY, (0, 0)))
-    if original is None or reply is None or _ZONE in found:
-        return None
-    status = _decode_number(buffer, found.get(_STATUS))
-    tcp_state = 0
-    if original[0] == TCP:
-        info, info_end = found.get(_PROTOINFO, (0, 0))
-        if info + _TCP_STATE_OFFSET < info_end:
-            tcp_state = buffer[info + _TCP_STATE_OFFSET]
-        elif status & _SEEN_REPLY:
-            # An event has the state only if that changed.
-            tcp_state = TCP_ESTABLISHED
-    return Flow(
-        original=original,
-        reply=reply,
-        is_answered=bool(status & _SEEN_REPLY),
-        tcp_state=tcp_state,
-        mark=_decode_number(buffer, found.get(_MARK)),
-    )
+    if not tcp_state and is_answered and original[0] == TCP:
+        # An event has the state only if that changed.
+        tcp_state = TCP_ESTABLISHED
+    reply = b"".join(_REPLY(values))
+    return Flow(original=original, reply=reply, is_answered=is_answered, tcp_state=tcp_state, mark=mark)
 
 
 def entry_of(event: bytes) -> bytes:
     """Return bytes that are equal for all events of one entry: the first attribute, its original tuple."""
     start = HEADER.size + _NFGENMSG_BYTES
     return event[start : start + _ATTRIBUTE.unpack_from(event, start)[0]]
-
-
-def _decode_tuple(buffer: Buffer, start: int, end: int) -> bytes | None:
-    if end - start not in _TUPLES:
-        return None
-    layout, protocols = _TUPLES[end - start]
-    source, destination, protocol, *ports = layout.unpack_from(buffer, start)
-    return b"".join((protocol, source, destination, *ports)) if protocol[0] in protocols else None
-
-
-def _decode_number(buffer: Buffer, place: tuple[int, int] | None) -> int:
-    return 0 if place is None else int.from_bytes(buffer[place[0] : place[1]][:4])
 
 
 def encode_creation(flow: Flow, timeouts_s: Mapping[tuple[int, int], int]) -> bytearray:

@@ -103,15 +103,17 @@ class FlowDelivery:
         replaces = self._epochs.get(client) != epoch
         if replaces:
             self._epochs[client], changed = epoch, dict.fromkeys(flows)
-        taken = list(islice(changed, room))
-        if len(taken) < len(changed):
-            for original in taken:
-                del changed[original]
-            self._waiting[client] = changed
+        if len(changed) > room:
+            rest, changed = changed, dict.fromkeys(islice(changed, room))
+            for original in changed:
+                del rest[original]
+            self._waiting[client] = rest
+        present, ended = [], []
+        for original in changed:
+            if (flow := flows.get(original)) is not None:
+                present.append(flow)
+            else:
+                ended.append(original)
         return FlowUpdate(
-            client=client,
-            epoch=epoch,
-            replaces=replaces,
-            flows=tuple([flows[original] for original in taken if original in flows]),
-            ended=tuple([original for original in taken if original not in flows]),
+            client=client, epoch=epoch, replaces=replaces, flows=tuple(present), ended=tuple(ended)
         )

@@ -19,7 +19,7 @@ from gossipsa.core.model.effects import (
     TakeAddress,
     WriteFlows,
 )
-from gossipsa.core.model.flows import Flow, addresses_of
+from gossipsa.core.model.flows import Flow, source_of
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -82,8 +82,8 @@ class FlowInstalls:
                 flows = tuple(
                     flow
                     for flow in entries.pop(client).flows.values()
-                    if client_at(addresses_of(flow.original)[0]) is None
-                    and client_at(addresses_of(flow.reply)[0]) is None
+                    if client_at(source_of(flow.original)) is None
+                    and client_at(source_of(flow.reply)) is None
                 )
                 if flows:
                     self._outbox.do(DeleteFlows(flows=flows))

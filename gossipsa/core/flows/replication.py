@@ -21,7 +21,7 @@ from gossipsa.core.model.flow_inputs import (
     FlowsChanged,
     FlowsEnabled,
 )
-from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows, addresses_of
+from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows, source_of
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings
@@ -153,8 +153,12 @@ class FlowReplication:
     def _owners_of(self, flow: Flow) -> list[OwnedRecord]:
         """Return the owned clients at the two ends of a flow."""
         client_at = self._replicator.index.with_inner_address
-        ends = (client_at(addresses_of(flow.original)[0]), client_at(addresses_of(flow.reply)[0]))
-        return [owned for each in ends if each and (owned := self._replicator.get(each)) is not None]
+        owners = []
+        for packed in (flow.original, flow.reply):
+            client = client_at(source_of(packed))
+            if client is not None and (owned := self._replicator.get(client)) is not None:
+                owners.append(owned)
+        return owners
 
     def _add_all(self, flows: Iterable[Flow]) -> None:
         for flow in flows:

@@ -64,6 +64,11 @@ def addresses_of(packed: bytes) -> tuple[bytes, bytes]:
     return packed[1:17], packed[17:33]
 
 
+def source_of(packed: bytes) -> bytes:
+    """Return the source address of a tuple."""
+    return packed[1:5] if len(packed) == IPV4_TUPLE_BYTES else packed[1:17]
+
+
 class FlowUpdate(Value, frozen=True):
     """Changes to the connection tracking entries of one client."""
 
