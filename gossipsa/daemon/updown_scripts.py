@@ -200,6 +200,7 @@ class UpdownScripts:
                     self._queue(client, child, is_up=True)
         if all(child.calls is not None for child in children.values()):
             self._unlisted.pop(client, None)
+            self._pause_s = _PAUSE_S
 
     async def _run_jobs(self) -> None:
         while True:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import fcntl
 import os
 import socket
@@ -14,9 +13,9 @@ import trio
 
 from gossipsa.backends.arrivals import neighbour_packets
 from gossipsa.backends.arrivals.neighbour_packets import ETHERTYPES, EVERYONE, Question
+from gossipsa.backends.kernel.xfrm.ike_sockets import attach_filter
 from gossipsa.identifiers import IpAddress
 
-_SO_ATTACH_FILTER = 26
 _SIOCGIFHWADDR = 0x8927
 _SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _PACKET_MR_ALLMULTI = 263, 1, 2
 _ETHERNET = 1
@@ -52,10 +51,7 @@ class NeighbourSocket:
         )
         self._joined: set[int] = set()
         if version == 6:
-            code = b"".join(struct.pack("HBBI", *each) for each in _SOLICITATIONS_ONLY)
-            buffer = ctypes.create_string_buffer(code)
-            program = struct.pack("HP", len(_SOLICITATIONS_ONLY), ctypes.addressof(buffer))
-            self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, program)
+            attach_filter(self._socket, _SOLICITATIONS_ONLY)
 
     def close(self) -> None:
         self._socket.close()
