@@ -15,6 +15,7 @@ from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Repo
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon import updown_scripts
 from gossipsa.daemon.owned_clients import OwnedClients
+from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSpis
 from tests.core.tickets.test_ticket import long_state, record
 
@@ -95,6 +96,34 @@ async def test_a_client_that_leaves_before_its_up_gets_no_down() -> None:
         for cause in (OwnershipCause.TAKEN_OVER, OwnershipCause.MOVED, OwnershipCause.TAKEN_OVER):
             gateway.change(cause)
         assert (await gateway.next_run()).startswith("updown-run up-")
+
+
+async def test_listings_do_not_slow_down_while_they_find_clients(
+    monkeypatch: pytest.MonkeyPatch, nursery: trio.Nursery, autojump_clock: object
+) -> None:
+    gateway = Gateway("true")
+    records = {}
+    for number in range(8):
+        client = ClientId(bytes([number] * 16))
+        spis = IkeSpis(initiator=bytes([number] * 8), responder=bytes(8))
+        ike_sa = msgspec.structs.replace(RECORD.state.ike_sa, spis=spis)
+        state = msgspec.structs.replace(RECORD.state, ike_sas=(ike_sa,))
+        records[client] = msgspec.structs.replace(RECORD, client=client, state=state)
+    asked_for: list[int] = []
+
+    async def one_more(wanted: Collection[IkeSpis]) -> dict[IkeSpis, object]:
+        asked_for.append(len(wanted))
+        return await Gateway.established(gateway, list(wanted)[:1])
+
+    monkeypatch.setattr(gateway, "established", one_more)
+    monkeypatch.setattr(gateway, "owned_record", records.get)
+    nursery.start_soon(gateway.updown.run)
+    for client, after in records.items():
+        gateway.owned.hear(
+            OwnedClientChanged(client=client, before=None, after=after, cause=OwnershipCause.CONNECTED)
+        )
+    await trio.sleep(2)
+    assert asked_for == [8, 7, 6, 5, 4, 3, 2, 1]
 
 
 async def test_a_script_that_hangs_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -96,6 +96,18 @@ async def test_inside_a_real_connection_is_reported_while_it_is_open(table):
 
 
 @inside
+@pytest.mark.parametrize("direction", ["", "original", "reply"])
+async def test_inside_an_entry_in_a_zone_is_ignored(table, direction):
+    chain = f"type filter hook output priority raw; udp dport 9 ct {direction} zone set 5"
+    await trio.run_process(["nft", f"table ip zones {{ chain c {{ {chain}; }}; }}"])
+    with socket.socket(type=socket.SOCK_DGRAM) as sender:
+        for port in (9, 10):
+            sender.sendto(b"", ("127.0.0.1", port))
+    await trio.run_process(["nft", "delete table ip zones"])
+    assert [int.from_bytes(each.original[-2:]) for each in await table.listed()] == [10]
+
+
+@inside
 async def test_inside_the_kernel_filters_the_events_of_a_handshake():
     with (
         EventSocket() as events,
