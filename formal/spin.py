@@ -39,6 +39,7 @@ TAKEOVER = Model(
         "CREATOR_FENCE",
         "EPOCH_OWNER",
         "NEW_KEY",
+        "SPENDING",
     ),
 )
 ADDRESSES = Model(

@@ -5,7 +5,7 @@
  * without state. Every claim succeeds: claims only make conflicts rare, so safety must not depend on them.
  *
  *   P1  No sequence number of the key is sent twice, by any gateway.
- *   P2  No gateway sends before the client has connected to it or answered it.
+ *   P2  No gateway sends before the client has connected to it or answered it, except under rule R10.
  *   P3  No epoch has two owners.
  *
  * Number 0 stands for the region of the key's creator. Block b of the shared region is number b + 1, and belongs to
@@ -39,7 +39,7 @@
 /* The states of gossipsa/core/failover/states.py. A gateway rests in four of them: kept, queued, redirecting and
  * ours. It passes through or skips the others, which do not affect the properties. A switchover is a takeover from
  * a live owner, which the model allows at any time: the owner's consent changes no sequence number (rule R9). */
-mtype = { kept, waiting, claiming, queued, installing, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
+mtype = { kept, waiting, claiming, queued, installing, ready, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };
 
 #define LANE(number) (1 << (((number) - 1) % LANES))
 
@@ -81,7 +81,7 @@ inline go(g, from, to) {
 
 /* The kernel sends every number up to its limit. */
 inline transmit(g, first, last) {
-    assert(gateway[g].step == ours);   /* P2 */
+    assert(gateway[g].step == ours || gateway[g].step == ready);   /* P2 */
     n = first;
     do
     :: n > last -> break
@@ -280,6 +280,14 @@ inline claim(g) {
     /* No response: remove the SAs. Their numbers are unused, and remain available for the next attempt. */ \
     :: d_step { gateway[G].step == redirecting -> \
         go(G, redirecting, removing); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept) } \
+    /* Rule R10: the holder of a service address sends before the response, and then fails or has to reinstall. \
+     * If it succeeds instead, it has only sent the same numbers sooner. */ \
+    :: d_step { gateway[G].step == queued -> \
+        go(G, queued, installing); \
+        make_epoch(G, R, Q, gateway[G].counter); \
+        go(G, installing, ready); \
+        transmit(G, gateway[G].begins, gateway[G].begins); \
+        go(G, ready, removing); SPEND(G); gateway[G].begins = 0; go(G, removing, held); go(G, held, kept); n = 0 } \
     /* An owner that hears from its client, or reclaims it, raises its epoch above a competing one. */ \
     :: d_step { gateway[G].step == ours && HIGHER(G, R) -> \
         go(G, ours, recalling); make_epoch(G, R, Q, gateway[R].counter); go(G, recalling, ours) } \
@@ -304,6 +312,12 @@ inline claim(g) {
 #define BEFORE_THE_ANSWER(g) transmit(g, gateway[g].begins, gateway[g].begins)
 #else
 #define BEFORE_THE_ANSWER(g) skip
+#endif
+
+#ifdef WITHOUT_SPENDING
+#define SPEND(g) skip
+#else
+#define SPEND(g) gateway[g].lanes = gateway[g].lanes & ~LANE(gateway[g].begins)
 #endif
 
 #ifdef WITHOUT_FENCE

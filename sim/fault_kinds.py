@@ -160,12 +160,17 @@ def _import_delay(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((100, 1_000, 4_000))),)
 
 
+def _slots(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
+    """With few slots, a few clients queue up as thousands do with the default."""
+    return (str(random.choice((1, 2, 8, 64))),)
+
+
 def _step_time(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((50, 500, 3_000))),)
 
 
 def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
-    procedure = random.choice([name for name in PROCEDURES if name != "import"])
+    procedure = random.choice([name for name in PROCEDURES if name not in ("import", "forward")])
     step = random.randint(1, PROCEDURES[procedure].steps)
     return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
 
@@ -271,7 +276,7 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
 
 
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
-    """Do nothing. The kinds `return`, `defer`, `service` and `tickets` configure the cluster."""
+    """Do nothing. The kinds `return`, `defer`, `forward`, `service` and `tickets` configure the cluster."""
 
 
 def returns_after_ns(schedule: Schedule) -> int:
@@ -291,12 +296,29 @@ def returns_after_ns(schedule: Schedule) -> int:
 
 def draw_deferral(random: Random, within_ms: int) -> list[Fault]:
     """Draw a `defer` entry, and perhaps a fault that interrupts one of the deferred imports."""
-    faults = [draw_fault(random, "defer", 0, (), ())]
-    if random.random() < 0.5:
-        step = random.randint(1, PROCEDURES["import"].steps)
-        words = ("any", "import", str(step), random.choice(_INTERRUPTIONS))
-        faults.append(Fault(random.randrange(within_ms), "interrupt", words, random.randrange(100, 4_000)))
-    return faults
+    return [draw_fault(random, "defer", 0, (), ()), *_perhaps_interrupt(random, "import", within_ms)]
+
+
+def draw_forwarding(random: Random, within_ms: int) -> list[Fault]:
+    """Draw a `forward` entry, and perhaps a fault that interrupts the start of a client's traffic."""
+    return [draw_fault(random, "forward", 0, (), ()), *_perhaps_interrupt(random, "forward", within_ms)]
+
+
+def _perhaps_interrupt(random: Random, procedure: str, within_ms: int) -> list[Fault]:
+    if random.random() >= 0.5:
+        return []
+    step = random.randint(1, PROCEDURES[procedure].steps)
+    words = ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
+    return [Fault(random.randrange(within_ms), "interrupt", words, random.randrange(100, 4_000))]
+
+
+def forwarding_slots(schedule: Schedule) -> int:
+    """Return the number of installation slots that the first `forward` entry sets; 0 without such an entry.
+
+    Raises:
+        ScheduleError: the argument is not a positive number.
+    """
+    return _positive_argument(schedule, "forward", "slots")
 
 
 def import_delay_max_ns(schedule: Schedule) -> int:
@@ -305,10 +327,14 @@ def import_delay_max_ns(schedule: Schedule) -> int:
     Raises:
         ScheduleError: the argument is not a positive number of milliseconds.
     """
-    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "defer"), None)
+    return _positive_argument(schedule, "defer", "ms") * MILLISECOND_NS
+
+
+def _positive_argument(schedule: Schedule, kind: str, unit: str) -> int:
+    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == kind), None)
     if text is not None and not (text.isdecimal() and int(text)):
-        raise ScheduleError(f"defer takes a positive number of ms, not {text!r}")
-    return int(text or 0) * MILLISECOND_NS
+        raise ScheduleError(f"{kind} takes a positive number of {unit}, not {text!r}")
+    return int(text or 0)
 
 
 def has_service_addresses(schedule: Schedule) -> bool:
@@ -525,6 +551,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
         # Drawn only by sim/addresses/campaign.py.
         "service": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("lan",), inflict=_nothing_at_its_time),
+        "forward": FaultKind(weight=0, lasts_ms=None, draw=_slots, inflict=_nothing_at_its_time),
         "linger": FaultKind(
             weight=0,
             lasts_ms=(500, 6_000),

@@ -134,6 +134,8 @@ class Host:
         self.step_faults = StepFaults()
         self.import_delay_max_ns = 0
         """If set, takeovers bypass the IKE daemon, which imports each client within this time."""
+        self.forwards_early = False
+        """Whether the driver tells the core that each service address is in one place (rule R10)."""
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
 
@@ -152,6 +154,10 @@ class Host:
     def is_own(self, address: IpAddress) -> bool:
         """True for an address to which clients send."""
         return address == self.ike_address
+
+    def may_forward_early(self, address: IpAddress) -> bool:
+        """Return whether rule R10 lets this host send to the clients of an address before they answer."""
+        return False
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         """Add or remove a service address. Only `ServiceHost` supports this."""

@@ -20,6 +20,7 @@ from sim.fault_kinds import (
     copies_beside_tickets,
     draw_deferral,
     draw_fault,
+    forwarding_slots,
     has_service_addresses,
     has_tracking,
     import_delay_max_ns,
@@ -110,6 +111,7 @@ def run_schedule(
         _CLUSTER.takeover,
         return_after_ns=returns_after_ns(schedule),
         return_interval_ns=0 if import_delay_max_ns(schedule) else _PACED_RETURN_NS,
+        installs_at_once_max=forwarding_slots(schedule) or _CLUSTER.takeover.installs_at_once_max,
     )
     has_sites = RandomStreams(seed).stream("peers").random() < _SITES_WITH_SEVERAL
     cluster = replace(
@@ -162,6 +164,7 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
         for host in stage.cluster.hosts.values():
             host.import_delay_max_ns = import_delay_max_ns(schedule)
+            host.forwards_early = bool(forwarding_slots(schedule))
         if has_tracking(schedule):
             for host in stage.cluster.hosts.values():
                 host.track()

@@ -15,8 +15,8 @@ LEGEND = (
     "g1:   # up, x off, z stalled, g gossipsa is down, i the IKE daemon is down\n"
     "c1:   the number of the gateway that serves the client, - no traffic\n"
     "c1':  the number of its owner, ! several owners, - no owner, or the state of its takeover:\n"
-    "      w waiting, c claiming, q queued, i installing, r redirecting, a activating, x removing,\n"
-    "      y yielded, h held\n"
+    "      w waiting, c claiming, q queued, i installing, f ready, r redirecting, a activating,\n"
+    "      x removing, y yielded, h held\n"
     f"msgs: the rate of mesh messages, from low to high: {_BARS.strip()}"
 )
 _STEPS = {
@@ -24,13 +24,14 @@ _STEPS = {
     "claiming": "c",
     "queued": "q",
     "installing": "i",
+    "ready": "f",
     "redirecting": "r",
     "activating": "a",
     "removing": "x",
     "yielded": "y",
     "held": "h",
 }
-_STEPS_IN_ORDER = "arxiqcwhy"
+_STEPS_IN_ORDER = "arfxiqcwhy"
 _MESSAGES_A_BAR = 6
 
 

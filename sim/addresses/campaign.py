@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from sim.fault_kinds import draw_fault
+from sim.fault_kinds import draw_fault, draw_forwarding
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
 from sim.standard import FAULTS_MS, draw_schedule
 
 _KINDS = ("linger", "waver", "deny")
 _FAULTS_MAX = 3
+_WITH_FORWARDING = 2 / 3
+"""The share of seeds in which clients get traffic before they answer (rule R10)."""
+_CROWDED = 0.5
+"""The share of those seeds with three clients for each address, so that some wait in the state `ready`."""
 
 
 def draw_service_schedule(seed: int) -> Schedule:
@@ -20,4 +24,9 @@ def draw_service_schedule(seed: int) -> Schedule:
     for _ in range(random.randrange(_FAULTS_MAX + 1)):
         at_ms = random.randrange(FAULTS_MS)
         faults.append(draw_fault(random, random.choice(_KINDS), at_ms, gateways, ()))
-    return Schedule(drawn.gateways, drawn.clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    clients = drawn.clients
+    if random.random() < _WITH_FORWARDING:
+        faults += draw_forwarding(random, FAULTS_MS // 2)
+        if random.random() < _CROWDED:
+            clients = 3 * drawn.gateways
+    return Schedule(drawn.gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))

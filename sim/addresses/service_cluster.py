@@ -35,6 +35,8 @@ _FROM_OWN_TO_SERVICE = 128
 _STEP_MIN_NS = 1 * MILLISECOND_NS
 _STEP_MAX_NS = 20 * MILLISECOND_NS
 _PAUSED_NS = 5 * MILLISECOND_NS
+_REMOVED_NS = 200 * MILLISECOND_NS
+"""SAs that were unblocked when their address left have sent a packet, or are removed, within this time."""
 _TURNING_NS = OPEN_NS + 200 * MILLISECOND_NS
 """How long a path probe stays valid, plus the travel time of a redirect."""
 
@@ -57,6 +59,9 @@ class ServiceHost(Host):
         self._free_at_ns: dict[IpAddress, int] = {}
         self._wanted: dict[IpAddress, AddressEffect] = {}
         self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
+        self._reached: set[IpAddress] = set()
+        """The addresses at which a client's packet has arrived since the host last took them."""
+        self._left_ns: dict[IpAddress, int] = {}
 
     def is_own(self, address: IpAddress) -> bool:
         return super().is_own(address) or address in SERVICE_NETWORK
@@ -83,7 +88,14 @@ class ServiceHost(Host):
         if self.process is not None and self.process is not before:
             self._wanted.clear()
             self._awaited.clear()
-            self.process.feed(AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values())))
+            addresses, counters = tuple(self.has), tuple(self.has.values())
+            self.process.feed(
+                AddressesThere(addresses=addresses, counters=counters, is_in_one_place=self.forwards_early)
+            )
+
+    def may_forward_early(self, address: IpAddress) -> bool:
+        is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
+        return self.forwards_early and address in self._reached and is_held
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -116,6 +128,7 @@ class ServiceHost(Host):
             return
         if not isinstance(effect, TakeAddress):
             self.has.pop(address, None)
+            self._left_ns[address] = self.clock.now_ns
             process.feed(AddressLeft(address=address))
         elif self.denies:
             process.feed(AddressFailed(address=address, reason="the host denies it"))
@@ -126,6 +139,8 @@ class ServiceHost(Host):
             process.feed(AddressTaken(address=address))
 
     def _take(self, address: IpAddress, counter: int) -> None:
+        if address not in self.has:
+            self._reached.discard(address)
         self.has[address] = counter
         self._lan.announce(address, self)
 
@@ -137,15 +152,17 @@ class ServiceHost(Host):
 
     def _receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
         if self.is_here(destination.address):
-            self._tell_if_awaited(source, destination.address)
+            self._note_packet(source, destination.address)
             super()._receive_ike(data, source, destination)
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
         if self.is_here(destination):
-            self._tell_if_awaited(source, destination)
+            self._note_packet(source, destination)
             super()._receive_esp(packet, source, destination)
 
-    def _tell_if_awaited(self, source: Endpoint, destination: IpAddress) -> None:
+    def _note_packet(self, source: Endpoint, destination: IpAddress) -> None:
+        if self._lan.client_at(source.address, self) is not None:
+            self._reached.add(destination)
         if source.address in self._awaited.get(destination, ()):
             self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT)))
 

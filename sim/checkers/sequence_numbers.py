@@ -73,7 +73,11 @@ class VectorsAreUsedOnce(Checker):
 
 
 class NoSendingBeforeAnswer(Checker):
-    """A gateway sends ESP to a client only after the client connected to it, or answered its redirect."""
+    """A gateway sends ESP to a client only after the client connected to it, or answered its redirect.
+
+    Under rule R10, it is enough that the gateway holds the client's service address, and that a packet of any
+    client has arrived there.
+    """
 
     observes = (ClientConnected, ClientMoved, EspSent)
 
@@ -89,6 +93,8 @@ class NoSendingBeforeAnswer(Checker):
         elif isinstance(observation, EspSent):
             client = self.cluster.clients[observation.client]
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
+            if self.cluster.hosts[observation.gateway].may_forward_early(client.gateway):
+                known.add(observation.gateway)
             if observation.gateway not in known:
                 raise self.violated(f"{observation.gateway} sent ESP to {observation.client} too early")
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from gossipsa.core.addresses.paths import PathProbes
+from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
+from gossipsa.core.failover.numbers import TakerNumbers
 from sim.mutations import drivers
 from sim.mutations.mutation import Mutation, patched, planted
 
@@ -19,6 +21,7 @@ _CONNECT_TO_NEW_OWNER = (
     "g3 c3; 0 service lan; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
 )
 _LINGERS = "g3 c3; 0 service lan; 400 linger g1 +4000; 500 cutoff g1 all +6000"
+_FORWARDS = "g2 c1; 0 service lan; 0 forward 64; 100 crash g1 +5000"
 _FIRE = ServiceAddresses._fire
 
 
@@ -83,6 +86,22 @@ MUTATIONS = (
         where=_LINGERS,
         checker="NoSendingBeforeAnswer",
         plant=lambda: planted(make_driver=drivers.NoBlock),
+    ),
+    Mutation(
+        name="forwarding_without_proof",
+        summary="the new holder of an address sends ESP before any client's packet has arrived there",
+        where=f"{_FORWARDS}; 0 linger g1 +4000",
+        checker="NoSendingBeforeAnswer",
+        plant=lambda: patched(AddressPlaces, "is_reached", lambda *_: True),
+        first_seed=2,
+    ),
+    Mutation(
+        name="forwarded_numbers_reused",
+        summary="a client that roams before it answers is reinstalled with the numbers that it was just sent",
+        where=f"{_FORWARDS}; 100 oneway g2 c1 ike +3000; 2500 roam c1",
+        checker="NumbersAreUsedOnce",
+        plant=lambda: patched(TakerNumbers, "spend", lambda *_: None),
+        first_seed=2,
     ),
     Mutation(
         name="address_without_policies",

@@ -10,6 +10,7 @@ from sim.standard import run_schedule
 
 _CAUSES = {
     "install": "100 crash g1 +4000",
+    "forward": "0 service lan; 0 forward 64; 100 crash g1 +4000",
     "activate": "100 crash g1 +4000",
     "remove": "100 drain g1 +4000",
     "restore": "100 charon g1 +100; 100 drift g1 0 +4000",
@@ -37,7 +38,8 @@ def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, faul
     schedule = (
         f"g3 c1; 0 steps 500 +4000; 0 interrupt any {procedure} {step} {fault} +300; {_CAUSES[procedure]}"
     )
-    outcome = run_schedule(parse_schedule(schedule), 1)
+    # With seed 1, the client is a site, which gets no traffic before its response.
+    outcome = run_schedule(parse_schedule(schedule), 2 if procedure == "forward" else 1)
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
     assert outcome.cluster.trace.counts["interrupted"] == 1, "the procedure did not reach this step"
 

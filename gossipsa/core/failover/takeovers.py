@@ -40,8 +40,8 @@ _CLAIMS_PER_SLOT = 2
 Claiming all clients at once would make the first wait for the claims of the last."""
 _SENDINGS_WITH_SLOT = 3
 """A client that has not answered this many transmissions of its redirect loses its slot."""
-_SCOUTS = 8
-"""Clients that are contacted while others wait to be installed, to learn whether packets arrive here."""
+_SLOTS_PER_SCOUT = 8
+"""Scouts are contacted while other clients wait to be installed, to learn whether packets arrive here."""
 _REFUSED_NS = 500_000_000
 """Delay before the first retry for a client of a service address whose installation failed."""
 _PROBED_NS = 1_000_000_000
@@ -69,6 +69,7 @@ class Takeovers(FailoverComponent):
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
+        self._scouts = max(1, self._settings.installs_at_once_max // _SLOTS_PER_SCOUT)
         self._forwarding = EarlyForwarding(shared, numbers=numbers, before_sending=calls_client_of)
         self._installs = Installs(shared, numbers=numbers, forwarding=self._forwarding)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
@@ -227,7 +228,7 @@ class Takeovers(FailoverComponent):
         if not self._has_arrivals and not self._contexts.counts[State.INSTALLING]:
             return True
         forwarding = self._forwarding
-        return len(self._redirecting) < _SCOUTS and forwarding.is_waiting and not forwarding.has_due
+        return len(self._redirecting) < self._scouts and forwarding.is_waiting and not forwarding.has_due
 
     def _await_slot(self, context: ClientContext, _: int) -> None:
         self._ready[context.client] = context
@@ -340,7 +341,8 @@ class Takeovers(FailoverComponent):
         remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
         attempt.plan_forwarding(is_early=self._forwarding.applies_to(context, record))
         is_ahead = attempt.forwards_early and (
-            self._slots > _SCOUTS or self._advertised_addresses.is_reached(record.state.ike_sa.local.address)
+            self._slots > self._scouts
+            or self._advertised_addresses.is_reached(record.state.ike_sa.local.address)
         )
         if not self._installs.install(context, record, remote=remote, is_ahead=is_ahead):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
