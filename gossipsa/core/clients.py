@@ -199,6 +199,7 @@ class Clients:
     def finish(self, *, has_joined: bool, now_ns: int) -> None:
         """End a run of the core. `has_joined`: this gateway has learned all members of the mesh."""
         self._parts.has_joined = has_joined
+        self.service_addresses.advance(now_ns)
         self._scheduler.run(Step.PREPARE, Step.START, Step.REPLICATE, Step.SEND, now_ns=now_ns)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:

@@ -788,8 +788,9 @@ _SEQUENCE_NUMBERS = (
     EventKind(
         "client-rekeyed",
         "info",
-        "was rekeyed after the takeover",
-        "A client's keys were replaced after a takeover.",
+        "has new ESP keys",
+        "A client has a new CHILD_SA, usually from a rekey. After a takeover, this means that the keys which "
+        "the former owner knew are being replaced.",
     ),
     EventKind(
         "rekey-skipped",
