@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
+from gossipsa.core.failover.states import State
 from gossipsa.core.model import inputs
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -86,6 +87,9 @@ class InputRouter:
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.adoption.lost(client, ours.record.epoch, is_here=True)
+            case inputs.ClientLeftPassive(client=client):
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.activation_retries.failed(ours, now_ns=now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
@@ -108,6 +112,9 @@ class InputRouter:
                     # mark: counters-kept-after-failed-install
                     parts.store.received_here(client, event.counters)
                 parts.reclaim.activated(client, now_ns=now_ns)
+                ours = parts.cases.ours(client) if self._has_ike_daemon else None
+                if ours is not None and (ours.state is State.ACTIVATING or ours.installed.passive):
+                    parts.activation_retries.failed(ours, now_ns=now_ns)
                 is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
                 # mark: missing-client-released
                 if is_missing:
@@ -168,6 +175,7 @@ class InputRouter:
         parts = self._parts
         case = parts.cases.ours(client)
         if case is not None:
+            case.installed.activated()
             parts.message_id_sync.has(case)
             parts.rekeys.replace_keys(case, now_ns=now_ns)
             parts.awaited_keys.asked(case, now_ns=now_ns)

@@ -10,6 +10,7 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover.activation_retries import ActivationRetries
 from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
@@ -172,6 +173,7 @@ class Parts:
             connections=connections,
         )
 
+        self.activation_retries = ActivationRetries(shared)
         used = self.used_message_ids = UsedMessageIds(shared)
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 

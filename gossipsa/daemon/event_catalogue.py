@@ -580,7 +580,7 @@ _FAILOVER = (
         "warning",
         "could not be activated in charon",
         "A client was taken over, but activating it in charon or the kernel failed. Its traffic may flow "
-        "while its IKE messages go unanswered.",
+        "while its IKE messages go unanswered. gossipsa tries again four times.",
         action="Check the accompanying `client-failed` event and charon's log. The client may have to "
         "reconnect.",
     ),

@@ -46,6 +46,9 @@ class QuestionsAreAnswered(Checker):
 
     def settle(self) -> None:
         for client in self.cluster.clients.values():
+            known = self._known(client)
+            if known is not None and known.session.is_passive and is_owned(self.cluster, client):
+                raise self.violated(f"the IKE_SA of {client.name} stays passive at its owner")
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=1):
                     raise self.violated(f"an IKE request from {name} is not answered yet")

@@ -23,7 +23,7 @@ class Procedure(NamedTuple):
 PROCEDURES: Mapping[str, Procedure] = MappingProxyType(
     {
         "install": Procedure(effects.InstallClient, 7),
-        "forward": Procedure(effects.StartForwarding, 2),
+        "forward": Procedure(effects.StartForwarding, 3),
         "activate": Procedure(effects.ActivateClient, 4),
         "remove": Procedure(effects.RemoveClient, 6),
         "restore": Procedure(effects.RestoreClient, 11),

@@ -24,7 +24,7 @@ from gossipsa.backends.install.client_parts import Sas, blocks_of, sa_ids, sa_pa
 from gossipsa.backends.install.packet_limits import CREATOR_LAST, fences_as_before
 from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.core.model.effects import Effect, Report
-from gossipsa.core.model.inputs import ClientImported, ClientNotImported, Input
+from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientNotImported, Input
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -192,7 +192,10 @@ class DeferredImports:
             # If this fails, the client retransmits its request.
             with suppress(KernelError):
                 await self._clients.paths.redeliver(request)
-        return [ClientImported(client=client) for client in without(states, reasons)]
+        return [
+            ClientLeftPassive(client=client) if client in reasons else ClientImported(client=client)
+            for client in states
+        ]
 
 
 def _imports(states: States) -> dict[ClientId, ImportClient]:

@@ -37,6 +37,7 @@ The modules, by topic:
         takeovers              the actions of the takeover states
         installing             installs and removes a client's SAs
         forwarding             traffic for a service address's clients before they have answered
+        activation_retries     repeats an activation that the IKE daemon has failed
         numbers                ESP sequence numbers, and the rekey after a takeover
         notices                batches per-client mesh messages
     Reaching the client

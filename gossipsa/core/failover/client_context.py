@@ -475,6 +475,9 @@ class Installed(msgspec.Struct, gc=False):
     """The IKE daemon's next request according to the adopted record, until the IKE daemon reports another."""
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
+    passive: IkeSa | None = None
+    """The IKE_SA as it was when the IKE daemon last failed to activate it."""
+    activations_failed: int = 0
     unusable: frozenset[int] = frozenset()
     """Outbound SPIs for which this instance has no lane. Outbound traffic is blocked until their rekey."""
     rekey_wait_ns: int = 0
@@ -548,6 +551,16 @@ class Installed(msgspec.Struct, gc=False):
     def end_ownership(self) -> None:
         self.found_ns = self.found_expecting = self.found_asking = self.raising = None
         self.is_lost, self.unusable = False, frozenset()
+        self.activated()
+
+    def activation_failed(self, ike_sa: IkeSa) -> int:
+        """Return how many activations have failed in a row."""
+        self.passive = ike_sa
+        self.activations_failed += 1
+        return self.activations_failed
+
+    def activated(self) -> None:
+        self.passive, self.activations_failed = None, 0
 
     def leave_to(self, successor: Rival) -> None:
         self.successor = successor

@@ -54,6 +54,8 @@ class Due(IntEnum):
     """core/tickets/awaited_keys.py: ask the IKE daemon again for the rekey that unblocks the client."""
     LATE_REKEY = auto()
     """late_rekeys.py: retransmit the probe on the IKE_SA that the former owner negotiated."""
+    ACTIVATION = auto()
+    """activation_retries.py: ask the IKE daemon again to activate the client."""
 
 
 class Deadlines:

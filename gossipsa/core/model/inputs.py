@@ -131,6 +131,12 @@ class ClientNotImported(Input, frozen=True):
     """Safe to log: it contains no key material."""
 
 
+class ClientLeftPassive(Input, frozen=True):
+    """The IKE daemon has imported a client that only the kernel carried, but failed to activate it."""
+
+    client: ClientId
+
+
 class ClientRemoved(Input, frozen=True):
     """`RemoveClient` is done."""
 

@@ -1,0 +1,45 @@
+"""Repeats the activation of a client that the IKE daemon has imported, but failed to activate.
+
+The client has traffic, but its IKE_SA stays passive. It could neither rekey nor roam, and would reconnect
+when its next IKE request times out.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model.effects import ActivateClient
+
+_DELAYS_NS = tuple(seconds * 1_000_000_000 for seconds in (1, 2, 4, 8))
+"""The retries end, because a misconfigured IKE daemon fails them all."""
+
+
+class ActivationRetries(FailoverComponent):
+    """Schedules the retries. A successful activation or restore ends them."""
+
+    def __init__(self, shared: FailoverDependencies) -> None:
+        super().__init__(shared)
+        self._deadlines.on(Due.ACTIVATION, self._retry)
+
+    def failed(self, case: ClientContext, *, now_ns: int) -> None:
+        """Handle a failed activation of an owned client."""
+        failures = case.installed.activation_failed(case.ike_sa)
+        if failures <= len(_DELAYS_NS):
+            self._deadlines.set(Due.ACTIVATION, case, now_ns + _DELAYS_NS[failures - 1])
+
+    def _retry(self, context: ClientContext, _: int) -> None:
+        installed = context.installed
+        # An IKE_SA that has changed is active after all, and must keep its message IDs.
+        if context.is_ours and not installed.is_lost and installed.passive == context.ike_sa:
+            record = context.record
+            # mark: activation-repeated
+            self._outbox.do(
+                ActivateClient(
+                    client=record.client,
+                    epoch=record.epoch,
+                    state=record.state,
+                    message_id_initiator=context.ike_sa.message_id_initiator,
+                    stays_blocked=bool(installed.unusable),
+                )
+            )
