@@ -10,6 +10,7 @@ from sim.kept import Kept, draw_near_kept, kept_schedules, look_through, run_kep
 from sim.marks import MarkError, marked_lines, watched
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+from tests.sim.test_unnamed_ike_sa import RUNS
 
 SCHEDULES = kept_schedules()
 SHORT = parse_schedule("g2 c1; 400 oneway c1 g2 ike +2000; 500 divide g1|g2,c1 +2500; 2000 kill g2 +2000")
@@ -26,7 +27,7 @@ def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
 
 def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:
     unused = set(marked_lines()) - {mark for kept in SCHEDULES for mark in kept.marks}
-    assert unused == {"copies-stored"}  # test_campaign.py skips this statement
+    assert unused == {"copies-stored", *RUNS}  # test_campaign.py skips the first statement
 
 
 def test_no_two_schedules_are_kept_for_the_same() -> None:
