@@ -475,9 +475,6 @@ class Installed(msgspec.Struct, gc=False):
     """The IKE daemon's next request according to the adopted record, until the IKE daemon reports another."""
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
-    passive: IkeSa | None = None
-    """The IKE_SA as it was when the IKE daemon last failed to activate it."""
-    activations_failed: int = 0
     unusable: frozenset[int] = frozenset()
     """Outbound SPIs for which this instance has no lane. Outbound traffic is blocked until their rekey."""
     rekey_wait_ns: int = 0
@@ -494,6 +491,11 @@ class Installed(msgspec.Struct, gc=False):
 
     rekeys_asked: dict[int, int] | None = None
     """By outbound SPI: how often `PacedRekeys` has asked the running IKE daemon to replace a key."""
+
+    # After a failed activation.
+    passive: IkeSa | None = None
+    """The IKE_SA as it was when the IKE daemon last failed to activate it."""
+    activations_failed: int = 0
 
     def install(self, state: ClientState) -> None:
         self.provisional, self.lost_by_ike_daemon = state, False
