@@ -35,7 +35,6 @@ _PAUSE_S = 0.07
 """The interruption of traffic that the size of a batch aims at."""
 _FIRST_BATCH = 2
 _BATCH_MAX = 32
-_BATCHES_AN_ACTIVATION = 4
 
 
 class ImportDeferred(Effect, frozen=True):
@@ -64,8 +63,11 @@ class DeferredImports:
 
     @property
     def background_size(self) -> int:
-        """How many clients to queue at a time. A client that sends an IKE request has to wait for them."""
-        return min(_BATCHES_AN_ACTIVATION * self._batch, _BATCH_MAX)
+        """How many clients to queue at a time. A client that sends an IKE request has to wait for them.
+
+        They share one activation, whose cost grows with the number of the IKE daemon's clients.
+        """
+        return _BATCH_MAX
 
     async def import_clients(self, batch: Sequence[_OfClient]) -> tuple[Input, ...]:
         """Import those of the clients that are due. A client that gets no answer is still due."""

@@ -43,6 +43,8 @@ _BUSY_NS = 500 * _MS
 _BUSY_WITH_MANY_NS = 3_000 * _MS
 """Replaces `_BUSY_NS` for an owner with many clients. The claimant is slower then, and duplicate redirects
 would slow it further."""
+_PROGRESS_NS = 20_000 * _MS
+"""A standby that has gained none of its claimed clients for this long is stuck."""
 
 
 class TakeoverPriority(FailoverComponent):
@@ -53,6 +55,8 @@ class TakeoverPriority(FailoverComponent):
         self._random = shared.random
         self._busy_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
         """By owner and claimant: until when the claimant's next claim is expected."""
+        self._left: dict[GatewayName, tuple[int, int]] = {}
+        """By dead owner: how many of its clients had no new owner yet, and when that number was new."""
 
     def sharing(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> list[GatewayInstance]:
         """Return the replicas that may share a large group of clients. Empty if a service address decides."""
@@ -95,8 +99,18 @@ class TakeoverPriority(FailoverComponent):
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Record that the gateway `by` is working through the clients of `owner`."""
-        busy_ns = _BUSY_WITH_MANY_NS if self._store.count_of(owner) > SHARED_MIN else _BUSY_NS
+        left = self._store.count_of(owner)
+        self._left[owner] = (left, now_ns)
+        busy_ns = _BUSY_WITH_MANY_NS if left > SHARED_MIN else _BUSY_NS
         self._busy_until_ns[owner, by] = max(now_ns + busy_ns, self._busy_until_ns.get((owner, by), 0))
+
+    def is_progressing(self, owner: GatewayName, *, now_ns: int) -> bool:
+        """True if an owner has many clients left, and other gateways have recently taken some over."""
+        left = self._store.count_of(owner)
+        before, changed_ns = self._left.get(owner, (left, now_ns - _PROGRESS_NS))
+        if left < before:
+            _, changed_ns = self._left[owner] = (left, now_ns)
+        return left > SHARED_MIN and now_ns - changed_ns < _PROGRESS_NS
 
     def nearer_at_work_until_ns(self, owner: GatewayName, replicas: tuple[GatewayInstance, ...]) -> int:
         """Return until when nearer replicas count as busy with this owner's clients, or 0 if none was."""

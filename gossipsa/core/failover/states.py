@@ -294,7 +294,7 @@ ACTIONS: Mapping[State, Actions] = {
         leave="takeovers._free_slot",
     ),
     State.ACTIVATING: Actions(enter="takeovers._commit"),
-    State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._retry"),
+    State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._yield_timed_out"),
     State.REMOVING: Actions(
         enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._disown_and_remove"}
     ),

@@ -468,6 +468,13 @@ class Takeovers(FailoverComponent):
         self._priority.claimed(context.attempt.owner, by=context.attempt.rival, now_ns=now_ns)
         self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
 
+    def _yield_timed_out(self, context: ClientContext, now_ns: int) -> None:
+        """Timeout of `yielded`: retry, unless the rival is still working through very many clients."""
+        if self._priority.is_progressing(context.attempt.owner, now_ns=now_ns):
+            self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
+        else:
+            self._retry(context, now_ns)
+
     def _disown_and_remove(self, context: ClientContext, now_ns: int) -> None:
         """Enter `removing` from `activating`: the client answered, but another gateway owns it after all."""
         if context.is_ours:

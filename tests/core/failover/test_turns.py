@@ -107,3 +107,20 @@ def test_clients_that_are_put_in_order_some_at_a_time_come_as_if_it_was_done_at_
     for whose in (0, 1):
         assert [each for each in numbers if each % 2 == whose] == [each for each in left if each % 2 == whose]
     assert not replica.unbegun
+
+
+def test_a_rival_with_many_claims_makes_progress_while_the_copies_of_the_dead_owner_dwindle() -> None:
+    replica = Replica(turns.SHARED_MIN + 3)
+
+    def is_progressing(at_s, *, gained=()):
+        for client in gained:
+            replica.store.take(client)
+        return replica.turns.is_progressing(OWNER.gateway, now_ns=at_s * SECOND)
+
+    assert not is_progressing(0)
+    replica.turns.claimed(OWNER.gateway, by=NEARER.gateway, now_ns=0)
+    assert is_progressing(30, gained=replica.clients[:1])
+    assert is_progressing(40)
+    assert not is_progressing(60)
+    assert is_progressing(90, gained=replica.clients[1:2])
+    assert not is_progressing(91, gained=replica.clients[2:3])
