@@ -245,7 +245,7 @@ class UsedMessageIds(FailoverComponent):
         requests = redirect.requests_left()
         if not requests or ike_sa.spis != redirect.spis:
             self.resume(case)
-            self._replicator.note_untaken(case.client, None)
+            self._note(case, None)
             return
         # mark: reclaim-sends-path-probes
         tests = redirect.way_tests()
@@ -259,9 +259,20 @@ class UsedMessageIds(FailoverComponent):
         behind.count_sending()
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
-    def _note(self, context: ClientContext, redirect: Redirect) -> None:
-        left = redirect.message_ids_left()
-        first = SentRequest(spis=redirect.spis, message_id=left.start) if left else None
+    def _note(self, context: ClientContext, redirect: Redirect | None) -> None:
+        """Record the first outstanding message ID. A reclaim or switchover may have its own exchange."""
+        move = context.in_move
+        other = move and (move.redirect or move.reserved)
+        exchanges = [] if redirect is None else [redirect]
+        if other is not None and other is not redirect and other.spis == context.ike_sa.spis:
+            # mark: outstanding-ids-of-reclaim-kept
+            exchanges.append(other)
+        firsts = (
+            SentRequest(spis=each.spis, message_id=left.start)
+            for each in exchanges
+            if (left := each.message_ids_left())
+        )
+        first = min(firsts, key=lambda request: request.message_id, default=None)
         self._replicator.note_untaken(context.client, first)
 
 
