@@ -497,6 +497,12 @@ class Installed(msgspec.Struct, gc=False):
     """The IKE_SA as it was when the IKE daemon last failed to activate it."""
     activations_failed: int = 0
 
+    unheard: SentRequest | None = None
+    """The client's last request that arrived during a takeover, before the IKE daemon could answer it."""
+
+    def note_unheard(self, request: SentRequest | None) -> None:
+        self.unheard = request
+
     def install(self, state: ClientState) -> None:
         self.provisional, self.lost_by_ike_daemon = state, False
 

@@ -24,6 +24,7 @@ from gossipsa.core.model.effects import CloseWindow
 from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
+from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.authenticity import is_recent_request
@@ -433,7 +434,9 @@ class Coordinator(FailoverComponent):
             return
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
+        spis = record.state.ike_sa.spis
+        context.installed.note_unheard(SentRequest(spis=spis, message_id=header.message_id))
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
-            self.takeovers.call_now(record.state.ike_sa.spis, now_ns=now_ns)
+            self.takeovers.call_now(spis, now_ns=now_ns)

@@ -95,6 +95,14 @@ class MessageIdSync(FailoverComponent):
                 is_found=is_found,
             )
         )
+        unheard = case.installed.unheard
+        case.installed.note_unheard(None)
+        if unheard and unheard.spis == ike_sa.spis and unheard.message_id > ike_sa.message_id_responder:
+            # Do not lose another retransmission: by now they may be half a minute apart.
+            assert case.window is not None
+            # mark: request-from-before-the-takeover-expected
+            case.window.note_ignored(unheard.message_id)
+            self._ignored.append(case)
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare:
             self._repeat_rekeys(case)
