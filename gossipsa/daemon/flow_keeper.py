@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing
+from math import inf
 from typing import TYPE_CHECKING
 
 import trio
@@ -12,7 +13,7 @@ from trio.lowlevel import ParkingLot
 
 from gossipsa.backends.conntrack.sysctls import is_tracking_loaded
 from gossipsa.backends.kernel.backend import ClientRoute, Kernel
-from gossipsa.core.model.effects import DeleteFlows, Report, WriteFlows
+from gossipsa.core.model.effects import DeleteFlows, OwnedClientChanged, OwnershipCause, Report, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.config import Configuration
@@ -25,8 +26,8 @@ if TYPE_CHECKING:
 _GATHER_S = 0.25
 """The pause after a batch of events. Each batch costs a message to every replica, and a connection that opens
 and closes within one is never replicated."""
-_FIRST_LISTING_S = 2.0
-"""By then, a restarted daemon has usually adopted its clients."""
+_CATCH_UP_S = 2.0
+"""The delay of a listing that makes up for missed events. By then, more clients have usually arrived."""
 _LISTING_PAUSE_S = 10.0
 _LISTING_PAUSE_PER_S = 100
 """The table is listed regularly, because some entries produce no events. A large one is listed less often."""
@@ -71,6 +72,18 @@ class FlowKeeper:
         self._unwritten: Counter[ClientId | IpAddress] = Counter()
         """The number of unfinished `WriteFlows` that each client and service address waits for."""
         self._changed = ParkingLot()
+        self._listing_s = inf
+        """When the next listing is due at the latest."""
+        self._catch_up_s = inf
+        """When it is due because clients have arrived."""
+        self._waiting = trio.CancelScope()
+        """Ends the wait for events when a listing is due."""
+
+    def client_changed(self, change: OwnedClientChanged) -> None:
+        """List the table once clients stop arriving. They may have had traffic before they were owned."""
+        if change.cause in (OwnershipCause.TAKEN_OVER, OwnershipCause.ADOPTED):
+            self._catch_up_s = trio.current_time() + _CATCH_UP_S
+            self._waiting.deadline = self._due_s()
 
     def submit(self, effect: WriteFlows | DeleteFlows) -> None:
         """Queue an effect. Never blocks. A kernel that tracks no connections needs no entries."""
@@ -162,22 +175,26 @@ class FlowKeeper:
         """Report events and listings in one task, so that a listing never overtakes a newer event."""
         from gossipsa.backends.conntrack.table import EventsLostError  # noqa: PLC0415
 
-        listing_s = trio.current_time() + _FIRST_LISTING_S
+        self._listing_s = trio.current_time() + _CATCH_UP_S
         while True:
             changes, has_more = None, False
             try:
-                with trio.move_on_at(listing_s):
+                with trio.move_on_at(self._due_s()) as self._waiting:
                     changes, has_more = await table.changes()
             except EventsLostError:
                 self._report(Report(event="connection-events-lost"))
-                listing_s = min(listing_s, trio.current_time() + _FIRST_LISTING_S)
+                self._listing_s = min(self._listing_s, trio.current_time() + _CATCH_UP_S)
             if changes is not None and (changes.flows or changes.ended):
                 await self._tell(changes)
-            if trio.current_time() >= listing_s:
+            if trio.current_time() >= self._due_s():
+                self._catch_up_s = inf
                 took_s = await self._list(table)
-                listing_s = trio.current_time() + max(_LISTING_PAUSE_S, _LISTING_PAUSE_PER_S * took_s)
+                self._listing_s = trio.current_time() + max(_LISTING_PAUSE_S, _LISTING_PAUSE_PER_S * took_s)
             elif not has_more:
                 await trio.sleep(_GATHER_S)
+
+    def _due_s(self) -> float:
+        return min(self._listing_s, self._catch_up_s)
 
     async def _list(self, table: ConntrackTable) -> float:
         """Report all entries, once the queued ones are written. Return the seconds that it took."""

@@ -168,6 +168,7 @@ class Service:
         )
         resources.callback(self._prober.close)
         self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
+        self._owned.listen(self._flows.client_changed)
         self._addresses = AddressWatch(
             configuration, ike, tell=self._tell, counts=counts, flows_written=self._flows.written
         )

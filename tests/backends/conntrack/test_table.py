@@ -22,9 +22,10 @@ from gossipsa.backends.conntrack.settings import ConnectionSettings
 from gossipsa.backends.conntrack.table import ConntrackTable
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.netlink import HEADER
-from gossipsa.core.model.effects import WriteFlows
-from gossipsa.core.model.flow_inputs import FlowsChanged
+from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, WriteFlows
+from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP
+from gossipsa.daemon import flow_keeper
 from gossipsa.daemon.flow_keeper import FlowKeeper
 from gossipsa.identifiers import BootId, ClientId, Epoch
 from tests.flow_samples import flow
@@ -38,6 +39,9 @@ _ADDRESSES = {
 _SET_UP = (
     "ip link set lo up && "
     "nft 'table inet t { chain c { type filter hook output priority 0; ct state new; }; }'"
+)
+_CONFIGURATION = SimpleNamespace(
+    connections=ConnectionSettings(), xfrm=object(), address_means=AddressBackendSettings()
 )
 
 
@@ -130,15 +134,12 @@ async def test_inside_an_address_waits_until_entries_are_guarded_and_written(tab
         "route add default dev wan",
     ):
         await trio.run_process(["ip", *command.split()])
-    configuration = SimpleNamespace(
-        connections=ConnectionSettings(), xfrm=object(), address_means=AddressBackendSettings()
-    )
     told, inputs = trio.open_memory_channel(1_000)
     source, server, *_ = _ADDRESSES[4]
     flows = tuple(flow(source, server, port) for port in range(1, 2_000))
     address = ip_address("192.0.2.1")
     async with open_xfrm_kernel(XfrmSettings()) as kernel:
-        keeper = FlowKeeper(configuration, kernel, tell=told.send, report=pytest.fail)
+        keeper = FlowKeeper(_CONFIGURATION, kernel, tell=told.send, report=pytest.fail)
         nursery.start_soon(keeper.run)
         await inputs.receive()
         await trio.testing.wait_all_tasks_blocked()
@@ -152,6 +153,23 @@ async def test_inside_an_address_waits_until_entries_are_guarded_and_written(tab
         for destination, device in ((source, b"gossipsa-guard"), (server, b"wan")):
             route = await trio.run_process(["ip", "route", "get", destination], capture_stdout=True)
             assert b"dev " + device in route.stdout
+
+
+@inside
+async def test_inside_the_table_is_listed_again_after_a_takeover(nursery, monkeypatch):
+    monkeypatch.setattr(flow_keeper, "_CATCH_UP_S", 0.01)
+    monkeypatch.setattr(flow_keeper, "_LISTING_PAUSE_S", 3_600)
+    told, inputs = trio.open_memory_channel(1_000)
+    keeper = FlowKeeper(_CONFIGURATION, None, tell=told.send, report=pytest.fail)
+    nursery.start_soon(keeper.run)
+    with trio.fail_after(60):
+        while await inputs.receive() != FlowListingEnded():
+            pass
+        await trio.testing.wait_all_tasks_blocked()
+        keeper.client_changed(
+            OwnedClientChanged(client=bytes(16), before=None, after=None, cause=OwnershipCause.TAKEN_OVER)
+        )
+        assert await inputs.receive() == FlowListingBegan()
 
 
 @inside
