@@ -1,7 +1,8 @@
 """Debian's ordinary kernel, emulated by QEMU, for what user-mode Linux lacks: nftables and XFRM interfaces.
 
-The guest has no network device. Its root is the system's directory, shared read-only by 9p. Its clock follows
-the instructions that it executes, so a slow or busy machine makes a job take longer without changing it.
+The guest has no network device. Its root is the system's directory, shared read-only by 9p. While the guest
+is busy, its clock follows the instructions that it executes, so a slow machine makes a job take longer
+without changing it. Idle time is not skipped, because each 9p request would then last until the next timer.
 """
 
 import shlex
@@ -14,6 +15,8 @@ from tests.lab.systems import System
 WALL_TIME_FACTOR = 8
 """How much longer than its own clock a job may take."""
 _MEMORY = "2G"
+_PROCESSOR = "Westmere"
+"""On newer models, Linux and libc copy memory with instructions that QEMU emulates byte by byte."""
 _MODULES = ("xfrm_interface", "nf_conntrack_netlink", "nft_nat", "nft_ct", "nft_chain_nat")
 
 _MAKE_INITRD = """set -eu
@@ -57,10 +60,13 @@ def command(boot: Path, *, writable: Sequence[Path]) -> list[str]:
     """Return the command, for the system's root, that boots the guest and runs `boot`/init in it."""
     shares = [("root", Path("/"), "on"), *((f"kept{n}", path, "off") for n, path in enumerate(writable))]
     qemu = [
-        *("qemu-system-x86_64", "-accel", "tcg", "-icount", "shift=0,sleep=off", "-cpu", "max"),
+        *("qemu-system-x86_64", "-accel", "tcg", "-icount", "shift=0", "-cpu", _PROCESSOR),
         *("-m", _MEMORY, "-nic", "none", "-nographic", "-no-reboot"),
         *("-kernel", "vmlinuz", "-initrd", "initrd.cpio"),
-        *("-append", "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests"),
+        *(
+            "-append",
+            "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0 norandmaps",
+        ),
     ]
     for tag, path, is_read_only in shares:
         options = f"mount_tag={tag},security_model=none,multidevs=remap,readonly={is_read_only}"

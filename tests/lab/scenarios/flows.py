@@ -9,6 +9,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+from gossipsa.cli.explain import find
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -122,9 +123,9 @@ class _Watch:
 
     def step(self, name: str, action: Callable[[], object]) -> None:
         self._wait_replicated()
-        began_ns = time.time_ns()
+        began_ns, activations = time.time_ns(), self._activations()
         action()
-        wait_until(lambda: self._has_moved_since(began_ns), timeout_s=_TIMEOUT_S, what="a new owner")
+        wait_until(lambda: self._activations() > activations, timeout_s=_TIMEOUT_S, what="a new owner")
         self._lab.wait_until_receiving(["c000"], timeout_s=_TIMEOUT_S)
         moved_ns = time.time_ns()
         for kind, session in self._sessions.items():
@@ -167,9 +168,8 @@ class _Watch:
             session.close()
         return found
 
-    def _has_moved_since(self, wall_ns: int) -> bool:
-        reports = (report for node in self._lab.nodes.values() for report in node.reports())
-        return any(each.event == "client-activated" and each.wall_ns >= wall_ns for each in reports)
+    def _activations(self) -> int:
+        return sum(node.count_logged("client-activated") for node in self._lab.nodes.values())
 
     def _wait_replicated(self) -> None:
         """Wait until a replica has all sessions and pings, and is ready."""
@@ -177,12 +177,11 @@ class _Watch:
         wanted = len(self._sessions) + len(self._sources) if self._is_replicated else 0
 
         def is_ready() -> bool:
-            (client,) = json.loads(node.command("explain", "c000", "--json", timeout_s=_TIMEOUT_S).stdout)[
-                "clients"
-            ]
-            counts = {name: each["count"] for name, each in client["connections"].items()}
-            ready = [copy["gateway"] for copy in client["copies"] if copy["usable"]]
-            return bool(client["taker"]) and all(counts.get(name, 0) >= wanted for name in ready)
+            # Under QEMU, a process for each question would take most of the scenario's time.
+            (client,), _ = find(node.configuration, "c000")
+            counts = {name: each.count for name, each in client.connections.items()}
+            ready = [copy.gateway for copy in client.copies if copy.usable]
+            return bool(client.taker) and all(counts.get(name, 0) >= wanted for name in ready)
 
         wait_until(
             is_ready, timeout_s=_TIMEOUT_S, what="the replicas to have the connections", interval_s=0.5
