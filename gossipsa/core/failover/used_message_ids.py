@@ -262,7 +262,7 @@ class UsedMessageIds(FailoverComponent):
     def _note(self, context: ClientContext, redirect: Redirect | None) -> None:
         """Record the first outstanding message ID. A reclaim or switchover may have its own exchange."""
         move = context.in_move
-        other = move and (move.redirect or move.reserved)
+        other = None if move is None else move.redirect or move.reserved
         exchanges = [] if redirect is None else [redirect]
         if other is not None and other is not redirect and other.spis == context.ike_sa.spis:
             # mark: outstanding-ids-of-reclaim-kept
