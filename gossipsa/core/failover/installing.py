@@ -102,18 +102,21 @@ class Installs(FailoverComponent):
     def _redirect_for(self, case: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
         """Build the exchange with a client whose `state` has this gateway's endpoints. Raises CallerError."""
         local, addresses = state.ike_sa.local, self._advertised_addresses
+        message_ids = message_ids_for(record, is_living=case.attempt.consented)
+        # With outstanding requests, no message ID is likely enough to be tried alone for long.
+        is_in_doubt = message_ids is not None and not case.attempt.consented
         # mark: missed-requests-tried
         return Redirect(
             state,
             local=local,
             settings=self._settings,
             entropy=self._entropy,
-            message_ids=message_ids_for(record, is_living=case.attempt.consented),
+            message_ids=message_ids,
             further_addresses=addresses.besides(local.address, record),
             is_at_local=addresses.is_unmoved(record, local.address),
             earlier=case.attempt.redirect,
             paths=addresses.paths_from(local.address),
-            is_old=record.is_brought,
+            is_old=record.is_brought or is_in_doubt,
             lost_max=_MISSED_MAX,
         )
 

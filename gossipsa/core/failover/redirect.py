@@ -108,8 +108,8 @@ class Redirect:
         earlier: an abandoned exchange of ours with the same client.
         paths: probes the path before any authenticated request is sent; None if `local` cannot be routed to
             another gateway.
-        is_old: the state may be a minute old, as in a ticket, so the former owner may have sent requests
-            since.
+        is_old: the message ID is uncertain, as in a ticket that may be a minute old. Other IDs are then tried
+            from the second transmission on.
         lost_max: how many requests before the first of `message_ids` the client may have missed.
 
     Raises:
