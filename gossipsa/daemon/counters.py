@@ -22,6 +22,8 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
+_LOOKUP_COST = 3
+"""Looking up an SA takes about as long as dumping this many."""
 _REUSE = (
     "the kernel encrypted several packets with the same sequence number. This happens to large packets "
     "from virtual machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these "
@@ -84,7 +86,7 @@ class CounterReader:
     async def read(self) -> list[CountersRead]:
         """Dump the SAs once, and return the changes since the last dump in batches of bounded size."""
         try:
-            sas = await self._backends.kernel_sas()
+            sas = await self._read_sas()
         except KernelError as error:
             self._counts.add(Count.COUNTER_DUMPS_FAILED)
             if not self._is_failing:
@@ -112,6 +114,13 @@ class CounterReader:
             CountersRead(counters=tuple(changed[start : start + _COUNTERS_A_READING_MAX]))
             for start in range(0, len(changed), _COUNTERS_A_READING_MAX)
         ]
+
+    async def _read_sas(self) -> dict[SaId, KernelSa]:
+        """Dump the SAs, or look up ours if most belong to a takeover, which the dump would slow down."""
+        if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._pairs):
+            return await self._backends.kernel_sas()
+        pairs = chain.from_iterable(self._pairs.values())
+        return await self._backends.kernel_sas_of([*chain.from_iterable(pairs)])
 
     def _look_for_reuse(self, sas: Mapping[SaId, KernelSa]) -> None:
         """Warn of a Linux bug that reuses sequence numbers and so breaks encryption, with or without

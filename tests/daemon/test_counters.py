@@ -189,3 +189,18 @@ async def test_packets_that_outnumber_their_numbers_are_reported_once() -> None:
     await reader.read()
     await reader.read()
     assert [(report.event, report.count) for report in bench.reports] == [("esp-offload-unusable", 1)]
+
+
+async def test_own_clients_are_read_without_a_dump_while_many_others_await_their_answer(monkeypatch) -> None:
+    bench = Bench()
+    reader = _reader(bench)
+    own, *arriving = (bench.client(number) for number in range(1, 6))
+    for client in (own, *arriving):
+        await bench.installer.install([install_of(*client)])
+    await bench.activate(activate_of(*own))
+    reader.follow(*own)
+    monkeypatch.setattr(bench.kernel, "sas", None)
+
+    (reading,) = await reader.read()
+
+    assert [entry.outbound_spi for entry in reading.counters] == [own[1].children[0].outbound_spi]

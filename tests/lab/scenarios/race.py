@@ -164,7 +164,8 @@ def _owned(lab: Laboratory, name: str) -> int:
 
 
 def _await(condition, what: str) -> None:
-    wait_until(condition, timeout_s=_TIMEOUT_S, what=what, interval_s=0.5)
+    # A summary of many clients costs processor time. The results come from events, not from this loop.
+    wait_until(condition, timeout_s=_TIMEOUT_S, what=what, interval_s=max(0.5, _clients(0) / 2_000))
 
 
 def _last_unblocked_ns(lab: Laboratory) -> int:
