@@ -7,7 +7,7 @@ from tests.lab.conftest import Findings, RunScenario
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
-@pytest.fixture(scope="module", params=["", "_ipv6", "_gossipsa_killed", "_charon_killed"])
+@pytest.fixture(scope="module", params=["", "_ipv6", "_interfaces", "_gossipsa_killed", "_charon_killed"])
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
     return run_scenario(f"kernel_first{request.param}", timeout_s=300)
 

@@ -6,8 +6,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from tests.lab import topology
 from tests.lab.client_kind import PLAIN, ClientKind
 from tests.lab.laboratory import Laboratory
+from tests.lab.vrrp_pair import replace_in
 from tests.lab.waiting import wait_until
 from tests.lab.watched_clients import WatchedClients
 
@@ -36,15 +38,29 @@ def kernel_first_ipv6(results: Path) -> dict[str, Any]:
     return _take_over(results, ClientKind(service="lan", outside=6, inside=(4, 6)), _rekey_early)
 
 
+def kernel_first_interfaces(results: Path) -> dict[str, Any]:
+    """The same by service address, on route-based gateways with an XFRM interface."""
+    kind = ClientKind(service="lan", installs_routes=False)
+    return _take_over(results, kind, _rekey_early, prepare=_use_interfaces)
+
+
+kernel_first_interfaces.has_interfaces = True
+
+
 def kernel_first_charon_killed(results: Path) -> dict[str, Any]:
     """The same by service address. The new owner's charon is killed while it imports the clients."""
     return _take_over(results, _BEHIND_NAT, _restart_charon)
 
 
 def _take_over(
-    results: Path, kind: ClientKind, disturb: Callable[[Laboratory], dict[str, Any]]
+    results: Path,
+    kind: ClientKind,
+    disturb: Callable[[Laboratory], dict[str, Any]],
+    *,
+    prepare: Callable[[Laboratory], None] = lambda _: None,
 ) -> dict[str, Any]:
     with Laboratory(results, clients=_CLIENTS, kind=kind) as lab:
+        prepare(lab)
         lab.start_gateways()
         lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
         watched = WatchedClients(lab)
@@ -73,6 +89,15 @@ def _take_over(
             "silences_s": watched.silences(fault_ns, end_ns),
             **watched.findings(fault_ns, end_ns),
         }
+
+
+def _use_interfaces(lab: Laboratory) -> None:
+    for gateway in topology.GATEWAYS:
+        configuration = lab.gateways[gateway.name].swanctl_directory / "swanctl.conf"
+        replace_in(configuration, {"local_ts =": "if_id_in = 7\nif_id_out = 7\nlocal_ts ="})
+        commands = ("link add ipsec7 type xfrm if_id 7", "link set ipsec7 up")
+        for command in (*commands, f"route add {gateway.pool} dev ipsec7"):
+            topology.in_namespace(gateway.name, ["ip", *command.split()])
 
 
 def _in_charon(lab: Laboratory, watched: WatchedClients) -> int:
