@@ -8,6 +8,7 @@ import sqlite3
 import subprocess
 from collections.abc import Mapping
 from contextlib import closing
+from pathlib import Path
 
 from tests.lab import other_daemons, topology
 from tests.lab.debian_root import DebianRoot
@@ -35,15 +36,15 @@ class Row:
 
 
 class FreeRadius:
-    """A server that knows the lab's clients.
+    """A server that accepts requests from any address.
 
     Args:
-        replies: further attributes of the Access-Accept, by client name.
+        users: for each user name, the password and the attributes of the Access-Accept.
     """
 
-    def __init__(self, lab: Laboratory, replies: Mapping[str, str]) -> None:
-        self._directory = lab.scratch / "freeradius"
-        self._log = lab.results / "freeradius.log"
+    def __init__(self, users: Mapping[str, tuple[str, str]], *, scratch: Path, log: Path) -> None:
+        self._directory = scratch / "freeradius"
+        self._log = log
         self._process: subprocess.Popen[bytes] | None = None
         etc = self._directory / "etc"
         shutil.copytree(ROOT.path / _STOCK, etc, symlinks=True)
@@ -55,9 +56,8 @@ class FreeRadius:
         (etc / "radiusd.conf").write_text(re.sub(r"(?m)^(logdir|run_dir) = .*$", r"\1 = /run", main))
         (etc / "mods-config/files/authorize").write_text(
             "".join(
-                f'{client.identity} Cleartext-Password := "{client.key}"\n'
-                f"\t{replies.get(client.name, 'Acct-Interim-Interval = 4')}\n"
-                for client in lab.clients + lab.newcomers
+                f'{name} Cleartext-Password := "{password}"\n\t{reply}\n'
+                for name, (password, reply) in users.items()
             )
         )
 

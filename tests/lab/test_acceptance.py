@@ -19,7 +19,7 @@ pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
 CUTS = ("first cut", "second cut")
-LONG = ("frr", "cloud", "tutorial", "agent", "site", "faults")
+LONG = ("frr", "cloud", "tutorial", "agent", "site", "faults", "plugins")
 
 
 def _drill(deployment, system):
@@ -60,7 +60,7 @@ def found(request, package_for, tmp_path_factory):
     findings = json.loads((results / FINDINGS_FILE).read_text())
     return {
         **findings,
-        "api_delay_s": DEPLOYMENTS[deployment].api_delay_s,
+        "delay_s": DEPLOYMENTS[deployment].api_delay_s + DEPLOYMENTS[deployment].script_delay_s,
         "had_clients": SWITCH_OVER in DEPLOYMENTS[deployment].sections(),
     }
 
@@ -76,7 +76,7 @@ def test_installing_and_joining_disturbs_no_client(found):
 
 @pytest.mark.parametrize("phase", [*CUTS, "reboot", "end"])
 def test_every_flow_resumes_within_two_seconds(found, phase):
-    limit_s = OUTAGE_MAX_S + (found["api_delay_s"] if phase in CUTS else 0)
+    limit_s = OUTAGE_MAX_S + (found["delay_s"] if phase in CUTS else 0)
     outages = {name: flow["outage_s"] for name, flow in found["traffic"][phase].items()}
     assert max(outages.values()) <= limit_s, outages
 
@@ -131,6 +131,31 @@ def test_verify_finds_a_fault_before_the_failover(found, fault, step, fix):
     assert fix in faulty["remedy"]
     assert (seen["broken"]["exit"], seen["repaired"]["exit"]) == (1, 0)
     assert found["kernel_sas"]["first cut"]["brussels"] > 2, "the repaired standby took over no client"
+
+
+def test_updown_scripts_work_in_the_sandbox(found):
+    if "updown" not in found:
+        pytest.skip("the deployment has no updown scripts")
+    updown = found["updown"]
+    assert updown["failures"] == []
+    assert {"ipsec _updown iptables", "/usr/local/sbin/log-session"} == set(updown["run_by_gossipsa"])
+    assert sorted(updown["logged"]["up-client"]) == sorted(updown["logged"]["down-client"])
+    assert updown["rules_before"] > 0 == updown["rules_left"]
+
+
+def test_radius_sessions_are_whole_and_doctor_names_a_standby_that_would_lose_them(found):
+    if "radius" not in found:
+        pytest.skip("the deployment has no RADIUS server")
+    assert all(row["is_closed"] for row in found["radius"]["rows"])
+    # A newcomer has a row for each attempt that a booting gateway had no virtual IP for.
+    moved = found["addresses"]["first cut"]
+    rows = [row for row in found["radius"]["rows"] if row["user"] in moved]
+    assert [(row["user"], row["cause"]) for row in rows] == [(user, "User-Request") for user in sorted(moved)]
+    assert all(row["bytes_in"] and row["bytes_out"] for row in rows)
+    warnings = found["radius"]["doctor"]
+    assert "cannot continue the RADIUS sessions of north" in warnings["no server"]
+    assert "cannot resolve radius.invalid" in warnings["unknown name"]
+    assert "RADIUS" not in warnings["repaired"]
 
 
 def test_a_local_user_cannot_bind_the_ha_port(found):

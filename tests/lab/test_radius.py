@@ -44,3 +44,6 @@ def test_sessions_survive_rekeys_restarts_and_a_failback(run_scenario: RunScenar
     assert_whole(findings)
     assert findings["rekeyed"] == ["c000", "c001", "n000"]
     assert "RADIUS accounting requests are not answered" in findings["status"]
+    after_restart, without_server = (" ".join(text.split()) for text in findings["doctor"])
+    assert "would not survive a move for 1 client" in after_restart
+    assert "RADIUS accounting requests are not answered" in without_server

@@ -12,6 +12,7 @@ from tests.lab.acceptance.network import Node, Port, Switch
 from tests.lab.acceptance.traffic import Flow
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearPacket
+from tests.lab.debian_root import DebianRoot
 
 CHECK = "Check the result"
 """The section that is followed once all clients are connected."""
@@ -46,6 +47,10 @@ class Deployment:
     server: str
     """The address that every client pings."""
     api_delay_s = 0.0
+    script_delay_s = 0.0
+    """How long after a takeover clients may wait for updown scripts to open the firewall."""
+    roots: Sequence[DebianRoot] = ()
+    """Root file systems of other servers in the network."""
 
     @classmethod
     def sections(cls) -> dict[str, list[Step]]:
@@ -79,6 +84,10 @@ class Deployment:
 
     def try_faults(self, operator: Operator) -> dict[str, Any]:
         """Break and repair things before the first power cut. Returns what the operator saw."""
+        return {}
+
+    def finish(self, operator: Operator, survivors: Sequence[Gateway]) -> dict[str, Any]:
+        """Return further findings after the last power cut. Clients may now be disconnected."""
         return {}
 
     def is_expected(self, packet: ClearPacket) -> bool:

@@ -27,6 +27,7 @@ from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import OUTSIDE, shell
 from tests.lab.acceptance.one_lan import OneLan
+from tests.lab.acceptance.plugins import CloudWithPlugins
 from tests.lab.acceptance.site_to_site import SiteToSite
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
 from tests.lab.acceptance.traffic import Traffic
@@ -46,6 +47,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "agent": ClientAgent,
     "site": SiteToSite,
     "faults": SitesWithFaults,
+    "plugins": CloudWithPlugins,
 }
 FINDINGS_FILE = "findings.json"
 BYTECODE = "bytecode"
@@ -104,6 +106,8 @@ class Drill:
         self._check()
         self.findings["faults"] = self._deployment.try_faults(self._operator)
         self._fail_twice()
+        survivors = [each for each in self._gateways if each.is_up]
+        self.findings.update(self._deployment.finish(self._operator, survivors))
         leaks = [packet for packet in watch.stop() if not self._deployment.is_expected(packet)]
         self.findings["clear_text"] = sorted({str(packet) for packet in leaks})
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.lab import kernel
 from tests.lab.acceptance.drill import BYTECODE, DEPLOYMENTS
 from tests.lab.acceptance.images import gateway_image
-from tests.lab.debian_root import RootUnavailableError
+from tests.lab.debian_root import CACHE_ENVIRONMENT_NAME, RootUnavailableError, cache
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 from tests.lab.systems import System
 
@@ -59,7 +59,8 @@ def run_drill(
     kernel.prepare(system)
     image = gateway_image(system, DEPLOYMENTS[name].ike_daemon)
     try:
-        image.make()
+        for root in (image, *DEPLOYMENTS[name].roots):
+            root.make()
     except RootUnavailableError as error:
         raise kernel.KernelUnavailableError(str(error)) from None
     compile_sources(system)
@@ -70,8 +71,9 @@ def run_drill(
         results=results,
         directory=REPOSITORY,
         timeout_s=_TIMEOUT_S,
+        environment={CACHE_ENVIRONMENT_NAME: str(cache())},
         system=system,
-        shared=[image.path, package.parent],
+        shared=[image.path, package.parent, *(root.path for root in DEPLOYMENTS[name].roots)],
         needs_own_kernel=True,
         show=show,
     )

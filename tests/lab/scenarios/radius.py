@@ -96,7 +96,11 @@ def _running(results: Path, *, clients: int, replies: Mapping[str, str]) -> Iter
         # With the default, a client would reauthenticate at once if its lifetime is short.
         connections = lab.client_host.swanctl_directory / "swanctl.conf"
         connections.write_text(connections.read_text().replace("mobike =", "over_time = 1s\nmobike ="))
-        server = FreeRadius(lab, replies)
+        users = {
+            each.identity: (each.key, replies.get(each.name, "Acct-Interim-Interval = 4"))
+            for each in lab.clients + lab.newcomers
+        }
+        server = FreeRadius(users, scratch=lab.scratch, log=results / "freeradius.log")
         try:
             lab.start_gateways()
             server.start()
@@ -137,7 +141,7 @@ def radius_moves(results: Path) -> dict[str, Any]:
 
 def radius_restarts(results: Path) -> dict[str, Any]:
     """Rekeys, restarts of gossipsa, charon and the server, a drain and a failback."""
-    with _running(results, clients=2, replies={}) as run:
+    with _running(results, clients=2, replies={"n000": "Acct-Interim-Interval = 20"}) as run:
         lab, node, both = run.lab, run.lab.nodes["a"], ("c000", "c001")
         run.exchange(both)
         lab.rekey_children(both)
@@ -151,7 +155,13 @@ def radius_restarts(results: Path) -> dict[str, Any]:
         everyone = (*both, "n000")
         run.exchange(everyone)
         node.start()
-        wait_until(lambda: run.radius_status("a").get("sessions") == 3, timeout_s=60, what="three sessions")
+        wait_until(lambda: run.radius_status("a").get("unknown"), timeout_s=30, what="an unknown session")
+        doctor = [node.command("doctor", timeout_s=60).stdout]
+        wait_until(
+            lambda: run.radius_status("a").items() >= {("sessions", 3), ("unknown", 0)},
+            timeout_s=60,
+            what="three sessions",
+        )
         lab.wait_replicated(copies=2)
         time.sleep(6)
 
@@ -192,6 +202,7 @@ def radius_restarts(results: Path) -> dict[str, Any]:
         run.disconnect("c001")
         wait_until(lambda: run.radius_status("a").get("server_problem"), timeout_s=30, what="a complaint")
         said = node.command("status", timeout_s=30).stdout
+        doctor.append(node.command("doctor", timeout_s=60).stdout)
         node.stop()
         run.exchange(["n000"])
         node.start()
@@ -199,7 +210,7 @@ def radius_restarts(results: Path) -> dict[str, Any]:
         wait_until(lambda: run.radius_status("a").get("continued") == 1, timeout_s=60, what="the session")
         run.exchange(["n000"])
         run.disconnect("n000")
-        return {**run.findings(sessions=3), "rekeyed": sorted(rekeyed), "status": said}
+        return {**run.findings(sessions=3), "rekeyed": sorted(rekeyed), "status": said, "doctor": doctor}
 
 
 radius_moves.roots = radius_restarts.roots = (ROOT,)
