@@ -42,6 +42,17 @@ def test_each_up_has_one_down_and_the_variables_of_charon(run_scenario: RunScena
     assert set(findings["rules_left"].values()) == {0}
 
 
+def test_a_mass_takeover_announces_every_client_and_waits_for_no_script(run_scenario: RunScenario) -> None:
+    findings = run_scenario("arrivals_crowd", timeout_s=400)
+    assert len(findings["owners"]) == 200
+    assert findings["announced"] == findings["owners"]
+    assert findings["unreached"] == []
+    assert findings["scripts"] == sorted(map(list, findings["owners"].items()))
+    (failure,) = findings["failures"]
+    assert failure.endswith("timed out after 10 s")
+    assert findings["last_s"]["client-activated"] < findings["last_s"]["updown-failed"]
+
+
 def test_a_mobile_node_is_reached_without_a_new_binding_update(run_scenario: RunScenario) -> None:
     findings = run_scenario("address_mobile_bindings", timeout_s=_TIMEOUT_S)
     (standby,) = findings["holders"]
