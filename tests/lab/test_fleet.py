@@ -4,6 +4,7 @@ import dataclasses
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -16,13 +17,25 @@ from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.images import CHARON_SYSTEMD, gateway_image
 from tests.lab.acceptance.job import build_package
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
-from tests.lab.debian_root import cache, locked
+from tests.lab.debian_root import DebianRoot, cache, locked
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.xdist_group("fleet")]
 
 GATEWAYS = ("alpha", "beta", "gamma")
 NEXT_VERSION = f"{__version__}.1"
+_ADMIN = "\nuseradd -m admin\necho 'admin ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/admin"
+
+
+def fleet_image(system: systems.System) -> DebianRoot:
+    """A strongSwan host as a provider ships it: with SSH, a user who may use sudo, and cloud-init."""
+    bare = gateway_image(system, CHARON_SYSTEMD)
+    return dataclasses.replace(
+        bare,
+        name=f"{system.name}-fleet",
+        packages=(*bare.packages, "python3-apt", "cloud-init", "openssh-server", "sudo"),
+        script=bare.script + _ADMIN,
+    )
 
 
 def with_next_version(package: Path) -> Path:
@@ -40,6 +53,8 @@ def with_next_version(package: Path) -> Path:
 @pytest.fixture(scope="module")
 def found(tmp_path_factory):
     pytest.importorskip("ansible")
+    if shutil.which("ssh") is None:
+        pytest.skip("Ansible needs ssh: apt-get install openssh-client")
     system = systems.own()
     if (reason := kernel.why_unavailable(system)) and os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
         pytest.skip(f"the lab cannot run on {system.name}: {reason}")
@@ -49,9 +64,7 @@ def found(tmp_path_factory):
         directory.mkdir(parents=True, exist_ok=True)
     with locked(cache() / "package.lock"):
         package = build_package(system, tmp_path_factory.mktemp("package"))
-    bare = gateway_image(system, CHARON_SYSTEMD)
-    packages = (*bare.packages, "python3-apt", "cloud-init")
-    image = dataclasses.replace(bare, name=f"{system.name}-fleet", packages=packages)
+    image = fleet_image(system)
     image.make()
     compile_sources(system)
     paths = {
@@ -79,8 +92,22 @@ def found(tmp_path_factory):
     return json.loads((results / FINDINGS_FILE).read_text())
 
 
+def test_check_mode_reports_changes_and_makes_none(found):
+    assert found["check_bare"]["changed"]["alpha"]
+    assert found["check_upgrade"]["changed"]["alpha"]
+    assert found["version_after_check"] == __version__
+
+
 def test_one_command_builds_a_verified_mesh(found):
     assert all(found["build"]["changed"][name] for name in GATEWAYS)
+    assert "6 of 6 drills passed" in found["build"]["output"]
+    assert "Healthy: 3 of 3 gateways up" in found["build"]["output"]
+
+
+def test_doctor_warns_only_of_the_lab(found):
+    """The lab has no NTP, and its certificates are valid for a day."""
+    for report in (found["build"]["output"], found["upgrade"]["output"], found["doctor"]):
+        assert set(re.findall(r"warning \[(\w+)\]", report)) == {"clock", "certificates"}
 
 
 def test_second_run_changes_nothing(found):
@@ -94,5 +121,8 @@ def test_upgrade_reaches_every_gateway_and_loses_no_packet(found):
 
 
 def test_booted_image_joins_and_its_client_fails_over(found):
+    assert "status: done" in found["cloud_init"]
+    assert not found["key_file_remains"]
     assert found["members"] == dict.fromkeys(GATEWAYS, "alive")
+    assert [line.split()[0] for line in found["enrolled"].splitlines()] == ["GATEWAY", "delta"]
     assert len(found["new_owners"]) == 1

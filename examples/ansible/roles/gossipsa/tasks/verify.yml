@@ -23,4 +23,4 @@
 
     - name: Show the result
       ansible.builtin.debug:
-        msg: "{{ gossipsa_doctor.stdout_lines[:1] + gossipsa_verified.stdout_lines | default([]) }}"
+        msg: "{{ gossipsa_verified.stdout_lines | default([]) + gossipsa_doctor.stdout_lines }}"
