@@ -100,7 +100,7 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE, CHOWN]}
+            capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE]}
           volumeMounts:
             - {name: run, mountPath: /run}
             - {name: settings, mountPath: /etc/strongswan.conf, subPath: strongswan.conf, readOnly: true}

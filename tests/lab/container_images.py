@@ -9,12 +9,13 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.lab import systems
 from tests.lab.debian_root import DebianRoot, RootUnavailableError, cache, locked
 
 _REPOSITORY = Path(__file__).resolve().parents[2]
 _TARGETS = {"gossipsa": "gossipsa", "gossipsa-strongswan": "strongswan"}
 """The Containerfile's stage for each image name."""
+_BASE = DebianRoot(name="debian13-minimal", suite="trixie", packages=(), has_python=False)
+"""The release of the Containerfile's default base."""
 _MACHINE_CERTIFICATES = "/etc/ssl/of-this-machine.crt"
 
 
@@ -44,15 +45,13 @@ class ContainerImages:
         """Build and unpack the images. Raises RootUnavailableError."""
         if not all(map(shutil.which, ("buildah", "crun"))):
             raise RootUnavailableError("containers need two more programs: apt-get install buildah crun")
-        own = systems.own()
-        base = DebianRoot(name=f"{own.name}-minimal", suite=own.suite, packages=(), has_python=False)
-        base.make()
+        _BASE.make()
         self.path.mkdir(exist_ok=True)
         with locked(self.path / "lock"):
-            tag = f"localhost/{base.path.name}"
+            tag = f"localhost/{_BASE.path.name}"
             if tag not in self._buildah("images", "--format", "{{.Name}}").split():
                 container = self._buildah("from", "scratch")
-                self._buildah("add", container, str(base.path), "/")
+                self._buildah("add", container, str(_BASE.path), "/")
                 self._buildah("config", "--env", f"PIP_CERT={_MACHINE_CERTIFICATES}", container)
                 self._buildah("commit", "--rm", container, tag)
             for name, target in _TARGETS.items():

@@ -29,6 +29,10 @@ def pod_spec() -> dict[str, Any]:
     return yaml.safe_load((MANIFESTS / "daemonset.yaml").read_text())["spec"]["template"]["spec"]
 
 
+def added_capabilities(container: dict[str, Any]) -> list[str]:
+    return container["securityContext"]["capabilities"].get("add", [])
+
+
 class Pod:
     """The gateway pod of one node. `logs` gets the output of each container."""
 
@@ -82,13 +86,18 @@ class Pod:
         self._pause.wait()
         self._running.clear()
 
-    def start(self, name: str) -> None:
+    def start(self, name: str, *, without: str | None = None) -> None:
+        """Start a container, optionally without one of the capabilities that the manifest gives it."""
         bundle = self._directory / "bundles" / name
         bundle.mkdir(parents=True, exist_ok=True)
-        (bundle / "config.json").write_text(json.dumps(self._runtime_config(self._containers[name], bundle)))
+        config = self._runtime_config(self._containers[name], bundle, without=without)
+        (bundle / "config.json").write_text(json.dumps(config))
         with self.log(name).open("ab") as log:
             command = self._crun("run", "--bundle", str(bundle), name)
             self._running[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def is_running(self, name: str) -> bool:
+        return name in self._running and self._running[name].poll() is None
 
     def kill(self, name: str, signal: str = "KILL") -> None:
         subprocess.run(self._crun("kill", name, signal), check=True)
@@ -141,11 +150,13 @@ class Pod:
         in_cgroup = ["sh", "-c", f'echo $$ > {self._cgroup}/cgroup.procs && exec "$@"', "sh"]
         return [*in_cgroup, "crun", f"--root={self._directory}/crun", "--cgroup-manager=disabled", *arguments]
 
-    def _runtime_config(self, container: dict[str, Any], bundle: Path) -> dict[str, Any]:
+    def _runtime_config(
+        self, container: dict[str, Any], bundle: Path, *, without: str | None
+    ) -> dict[str, Any]:
         """The container in the terms of the OCI runtime specification."""
         image, security = IMAGES.image(container["image"]), container["securityContext"]
         assert security["capabilities"]["drop"] == ["ALL"]
-        capabilities = [f"CAP_{each}" for each in security["capabilities"].get("add", ())]
+        capabilities = [f"CAP_{each}" for each in added_capabilities(container) if each != without]
         fields = {"spec.nodeName": self._gateway.name, "status.hostIP": self._gateway.address}
         environment = [
             f"{each['name']}={fields[each['valueFrom']['fieldRef']['fieldPath']]}"

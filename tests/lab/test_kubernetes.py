@@ -46,3 +46,22 @@ def test_deleted_pod_is_drained_and_its_successor_is_a_standby(findings: Finding
     assert findings["receiving_after_replacement"] == sorted(findings["clients"])
     assert findings["identity_kept"]
     assert not findings["new_pod_is_draining"]
+
+
+def test_every_capability_is_needed(run_scenario: RunScenario) -> None:
+    """A capability that is added to the manifest fails this test until its symptom is listed."""
+    symptoms = {
+        "ha-guard": {"SYS_ADMIN": "cannot attach the guard", "NET_ADMIN": "cannot attach the guard"},
+        "strongswan": {"NET_ADMIN": "CAP_NET_ADMIN", "NET_BIND_SERVICE": "CAP_NET_BIND_SERVICE"},
+        "gossipsa": {
+            "NET_ADMIN": "CAP_NET_ADMIN is needed",
+            "NET_RAW": "CAP_NET_RAW is needed",
+            "IPC_LOCK": "keys may be swapped to disk",
+        },
+    }
+    for container, outputs in run_scenario("kubernetes_capabilities", timeout_s=300)["outputs"].items():
+        with_all = outputs.pop("")
+        assert outputs.keys() == symptoms[container].keys()
+        for capability, output in outputs.items():
+            assert symptoms[container][capability] in output
+            assert symptoms[container][capability] not in with_all

@@ -13,7 +13,7 @@ from tests.lab.client_kind import Authentication, ClientKind
 from tests.lab.container_images import IMAGES
 from tests.lab.gossipsa_node import GossipsaNode
 from tests.lab.laboratory import Laboratory
-from tests.lab.pods import MANIFESTS, Objects, Pod
+from tests.lab.pods import MANIFESTS, Objects, Pod, added_capabilities, pod_spec
 from tests.lab.strongswan import ESP_PROPOSAL, ESP_PROPOSAL_PFS, GATEWAY_ID
 from tests.lab.waiting import wait_until
 from tests.lab.watched_clients import WatchedClients
@@ -21,6 +21,7 @@ from tests.lab.watched_clients import WatchedClients
 _KIND = ClientKind(service="lan", is_masqueraded=True, authentication=Authentication.CERTIFICATE)
 _TIMEOUT_S = 90.0
 _SETTLE_S = 3.0
+_START_S = 10.0
 _HA_SOCKET = f"0100007F:{HA_PORT:04X}"
 """gossipsa's end of the HA link in /proc/net/udp."""
 
@@ -107,6 +108,40 @@ def kubernetes_pods(results: Path) -> dict[str, Any]:
 
 kubernetes_pods.roots = (IMAGES,)
 kubernetes_pods.needs_own_kernel = True
+
+
+def kubernetes_capabilities(results: Path) -> dict[str, Any]:
+    """Each container of a running pod is started without each of its capabilities in turn."""
+    (results / "pods").mkdir(exist_ok=True)
+    with Laboratory(results, clients=1, bystanders=0, kind=_KIND) as lab:
+        pod = Pod(topology.GATEWAY["a"], lab.scratch, _objects(lab), logs=results / "pods")
+        pod.create()
+        pod.wait_for_probe("gossipsa", "livenessProbe")
+        spec, outputs = pod_spec(), {}
+        # The last container first: gossipsa needs charon, and charon does not need gossipsa.
+        for container in reversed(spec["initContainers"] + spec["containers"]):
+            name = container["name"]
+            for capability in added_capabilities(container):
+                outputs.setdefault(name, {"": pod.log(name).read_text()})
+                outputs[name][capability] = _output_without(pod, name, capability)
+        pod.destroy()
+        return {"outputs": outputs}
+
+
+kubernetes_capabilities.roots = (IMAGES,)
+kubernetes_capabilities.needs_own_kernel = True
+
+
+def _output_without(pod: Pod, name: str, capability: str) -> str:
+    """Restart a container without a capability, and return what it prints while it starts."""
+    if pod.is_running(name):
+        pod.kill(name, "TERM")
+    printed = pod.log(name).stat().st_size
+    pod.start(name, without=capability)
+    deadline_s = time.monotonic() + _START_S
+    while pod.is_running(name) and time.monotonic() < deadline_s:
+        time.sleep(0.2)
+    return pod.log(name).read_bytes()[printed:].decode()
 
 
 def _restart_containers(lab: Laboratory, pod: Pod, watched: WatchedClients) -> dict[str, Any]:
