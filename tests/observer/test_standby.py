@@ -137,7 +137,7 @@ def test_answered_probes_veto_the_takeover() -> None:
     assert b.last(Message.CLAIM) == CLAIM
 
 
-@pytest.mark.parametrize("expected", [2, 3, 4, 5])
+@pytest.mark.parametrize("expected", range(6))
 def test_search_finds_the_message_id(expected: int) -> None:
     b = Standby()
     state = vectors.record().state.with_message_ids(initiator=expected, responder=0)

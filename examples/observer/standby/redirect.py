@@ -53,7 +53,7 @@ class Redirect:
         first = known = self._sa.message_id_initiator
         if record.first_untaken is not None and record.first_untaken.spis == self._sa.spis:
             first = max(known - 16, min(known, record.first_untaken.message_id))
-        self._candidates = [*range(first, known + 3), *([first - 1] if first else [])]
+        self._candidates = [*range(first, known + 3), *range(max(0, first - 3), first)]
         self._requests: dict[int, bytes] = {}
         self.rounds = 0
         self.expected = 0
