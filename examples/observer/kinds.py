@@ -31,6 +31,7 @@ class Message(IntEnum):
     RETURN_RECORDS = 12
     RELEASE_RECORDS = 13
     ACKNOWLEDGE_DROPS = 14
+    AMEND_RECORDS = 15
     ACKNOWLEDGE_COUNTERS = 16
     OFFER_CLIENTS = 30
     ANSWER_OFFERS = 31
@@ -38,6 +39,7 @@ class Message(IntEnum):
     PASS_TRUST = 41
     PASS_IDENTITIES = 42
     TELL_VERDICTS = 60
+    ACKNOWLEDGE_VERDICTS = 61
 
 
 class Part(IntEnum):
@@ -48,10 +50,13 @@ class Part(IntEnum):
     PING_REQUEST = 3
     INDIRECT_ACK = 4
     NACK = 5
+    HEARD = 6
     STATE_REQUEST = 7
     STATE_REPLY = 8
     STREAM_PING = 9
     DIGEST_REQUEST = 10
+    DIGEST_REPLY = 11
+    FETCH = 12
     STREAM_ACK = 13
 
 

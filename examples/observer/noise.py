@@ -27,7 +27,7 @@ def open_sealed(key: bytes, nonce: int, sealed: bytes, associated: bytes = b"") 
     try:
         return bindings.crypto_aead_chacha20poly1305_ietf_decrypt(sealed, associated, _nonce(nonce), key)
     except CryptoError:
-        raise Garbage("a packet is not authentic") from None
+        raise Garbage("forged") from None
 
 
 class Handshake:
@@ -66,7 +66,7 @@ class Handshake:
         """The payload of the other side's next message. Raises Garbage."""
         self._peer_ephemeral, sealed = message[:KEY_BYTES], message[KEY_BYTES:]
         if len(self._peer_ephemeral) != KEY_BYTES:
-            raise Garbage("a handshake is too short")
+            raise Garbage("a handshake without a key")
         self._mix_hash(self._peer_ephemeral)
         self._mix_exchanges(is_first=not self._initiates)
         payload = open_sealed(self._key, 0, sealed, self._hash)
@@ -94,7 +94,7 @@ class Handshake:
         try:
             shared = bindings.crypto_scalarmult(private, public)
         except (CryptoError, RuntimeError):
-            raise Garbage("a public key has low order") from None
+            raise Garbage("a public key of low order") from None
         self._chain, key = self._derive(shared)
         self._key = key[:KEY_BYTES]
 

@@ -1,14 +1,14 @@
-"""The observer's only IO: UDP and TCP on the mesh port (section 3), and UDP for a standby's IKE and ESP."""
+"""UDP and TCP on one port, and a connection to each gateway that frames are sent to."""
 
 from __future__ import annotations
 
 import asyncio
 import socket
-import time
 from collections.abc import Callable
-from contextlib import AsyncExitStack, closing, suppress
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from examples.observer.form import Garbage
 from examples.observer.introductions import Endpoint
 from examples.observer.observer import TICK_S, Observer
 from examples.observer.sessions import DATAGRAM
@@ -16,119 +16,175 @@ from examples.observer.sessions import DATAGRAM
 if TYPE_CHECKING:
     from examples.observer.standby.roles import Roles
 
-_FRAME_BYTES_MAX, _DATAGRAM_BYTES_MAX, _SEGMENT_BYTES, _HEAD_BYTES = 1 << 20, 1_400, 1_200, 10
-_CONNECTIONS_MAX, _WAITING_MAX = 256, 4_096
+_FRAME_BYTES_MAX = 1 << 20
+_HEAD_BYTES, _SHORT_BYTES_MAX = 10, 1_400
+_LONG_FRAMES_MAX = 8
+"""How many long frames are read at once. This bounds their memory."""
+_SEGMENT_BYTES = 1_200
+_CONNECTIONS_MAX = 256
+_WAITING_MAX = 64
 _CONNECT_S, _FRAME_S, _IDLE_S = 5.0, 20.0, 60.0
 _GOODBYES = 3
 
 
-class Sockets:
-    """Runs an observer, and its `roles` if it is a standby. `show` is called after every tick."""
+class _IkeSocket(asyncio.DatagramProtocol):
+    """The UDP socket for IKE and ESP."""
+
+    def __init__(self, roles: Roles) -> None:
+        self.roles = roles
+        self.transport: asyncio.DatagramTransport | None = None
+
+    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
+        self.roles.hear_datagram(data, Endpoint(*addr[:2]), asyncio.get_running_loop().time())
+        self.flush()
+
+    def flush(self) -> None:
+        while self.transport is not None and self.roles.link.datagrams:
+            destination, data = self.roles.link.datagrams.popleft()
+            self.transport.sendto(data, destination)
+
+
+class Sockets(asyncio.DatagramProtocol):
+    """Runs an observer until `stop` is set.
+
+    Args:
+        show: called after everything that may have changed something.
+        roles: makes the observer a standby.
+    """
 
     def __init__(
         self, observer: Observer, listen: Endpoint, show: Callable[[float], None], roles: Roles | None = None
     ) -> None:
-        self._observer, self._listen, self._show, self._roles = observer, listen, show, roles
+        self._ike = _IkeSocket(roles) if roles else None
+        self._observer = observer
+        self._listen = listen
+        self._show = show
+        self._udp: asyncio.DatagramTransport | None = None
         self._frames: dict[Endpoint, asyncio.Queue[bytes]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._incoming = 0
+        self._connections: dict[asyncio.Task[None] | None, asyncio.StreamWriter] = {}
+        """The incoming connections, by the task that reads each."""
+        self._long_frames = asyncio.Semaphore(_LONG_FRAMES_MAX)
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Run until `stop` is set. Raises OSError if a port cannot be bound."""
-        observer, roles = self._observer, self._roles
-        async with AsyncExitStack() as stack:
-            stack.push_async_callback(self._cancel_tasks)
-            self._mesh = self._bind(stack, self._listen, observer.hear)
-            self._ike = self._bind(stack, roles.ike, roles.hear_datagram) if roles else self._mesh
-            stack.enter_context(closing(await asyncio.start_server(self._accept, *self._listen)))
-            while not stop.is_set() and not observer.end_reason:
-                observer.tick(time.monotonic())
-                if roles:
-                    roles.tick(time.monotonic())
+        """Run the observer. Raises OSError if a port cannot be bound."""
+        loop = asyncio.get_running_loop()
+        self._udp, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=self._listen)
+        server = await asyncio.start_server(self._read_frames, *self._listen)
+        ike = self._ike
+        try:
+            if ike:
+                ike.transport, _ = await loop.create_datagram_endpoint(lambda: ike, local_addr=ike.roles.ike)
+            while not stop.is_set() and not self._observer.end_reason:
+                self._observer.tick(loop.time())
+                if ike:
+                    ike.roles.tick(loop.time())
                 self._flush()
-                self._show(time.monotonic())
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(stop.wait(), TICK_S)
+            # A member that leaves keeps its clients. To make them fail over, exit without a word.
+            is_silent = self._observer.end_reason or (ike and ike.roles.owner.served)
+            for _ in range(0 if is_silent else _GOODBYES):
+                self._observer.leave(loop.time())
+                self._flush()
                 await asyncio.sleep(TICK_S)
-            # A member that leaves keeps its clients. To make them fail over, exit silently.
-            for _ in range(0 if observer.end_reason or (roles and roles.owner.served) else _GOODBYES):
-                observer.leave(time.monotonic())
-                self._flush()
-                await asyncio.sleep(TICK_S)
+        finally:
+            server.close()
+            self._udp.close()
+            if ike and ike.transport:
+                ike.transport.close()
+            for task in self._tasks:
+                task.cancel()
+            readers = [task for task in self._connections if task]
+            for writer in self._connections.values():
+                writer.transport.abort()
+            # Cancelled ones would be reported as errors by some releases of Python.
+            await asyncio.gather(*readers)
 
-    def _bind(
-        self, stack: AsyncExitStack, place: Endpoint, hear: Callable[[bytes, Endpoint, float], None]
-    ) -> socket.socket:
-        def receive() -> None:
-            with suppress(BlockingIOError):
-                data, source = udp.recvfrom(1 << 16)
-                hear(data, Endpoint(*source[:2]), time.monotonic())
-                self._flush()
+    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
+        self._hear(data, Endpoint(*addr[:2]))
 
-        udp, loop = stack.enter_context(_socket(place, socket.SOCK_DGRAM)), asyncio.get_running_loop()
-        udp.bind(place)
-        loop.add_reader(udp, receive)
-        stack.callback(loop.remove_reader, udp)
-        return udp
+    def error_received(self, exc: Exception) -> None:
+        """Ignore ICMP errors: failure detection notices a gateway that is down."""
+
+    def _hear(self, packet: bytes, source: Endpoint | None) -> None:
+        self._observer.hear(packet, source, asyncio.get_running_loop().time())
+        self._flush()
 
     def _flush(self) -> None:
-        """Send the queued packets. Those that cannot be sent are dropped: the protocol retransmits."""
-        while self._roles and self._roles.link.datagrams:
-            place, packet = self._roles.link.datagrams.popleft()
-            with suppress(OSError):
-                self._ike.sendto(packet, place)
+        """Send the observer's queued packets. Frames are dropped if a gateway's queue is full."""
+        assert self._udp is not None
+        if self._ike:
+            self._ike.flush()
         while self._observer.outgoing:
             place, way, packet = self._observer.outgoing.popleft()
-            with suppress(OSError, asyncio.QueueFull):
-                if way == DATAGRAM:
-                    self._mesh.sendto(packet, place)
-                elif place in self._frames or len(self._frames) < _CONNECTIONS_MAX:
-                    if place not in self._frames:
-                        self._frames[place] = asyncio.Queue(_WAITING_MAX)
-                        self._keep(asyncio.create_task(self._write_frames(place)))
-                    self._frames[place].put_nowait(len(packet).to_bytes(4, "big") + packet)
+            if way == DATAGRAM:
+                self._udp.sendto(packet, place)
+                continue
+            if place not in self._frames:
+                if len(self._frames) >= _CONNECTIONS_MAX:
+                    continue
+                self._frames[place] = asyncio.Queue(_WAITING_MAX)
+                task = asyncio.create_task(self._write_frames(place, self._frames[place]))
+                self._tasks.add(task)
+                task.add_done_callback(self._tasks.discard)
+            with suppress(asyncio.QueueFull):
+                self._frames[place].put_nowait(packet)
+        self._show(asyncio.get_running_loop().time())
 
-    async def _write_frames(self, place: Endpoint) -> None:
-        """Open a connection and write frames to it. A connection carries data in one direction only."""
-        loop = asyncio.get_running_loop()
-        with suppress(OSError), _socket(place, socket.SOCK_STREAM) as tcp:
-            tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, _SEGMENT_BYTES)
-            tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            async with asyncio.timeout(_CONNECT_S) as timeout:
-                await loop.sock_connect(tcp, place)
-                while True:
-                    timeout.reschedule(loop.time() + _IDLE_S)
-                    await loop.sock_sendall(tcp, await self._frames[place].get())
-        del self._frames[place]
-
-    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._keep(asyncio.create_task(self._read_frames(reader, writer)))
+    async def _write_frames(self, place: Endpoint, frames: asyncio.Queue[bytes]) -> None:
+        """Open a connection and write frames to it. Connections carry data in one direction only."""
+        writer = None
+        try:
+            _, writer = await asyncio.wait_for(_connect(place), _CONNECT_S)
+            while True:
+                packet = await asyncio.wait_for(frames.get(), _IDLE_S)
+                writer.write(len(packet).to_bytes(4, "big") + packet)
+                await asyncio.wait_for(writer.drain(), _IDLE_S)
+        except (OSError, TimeoutError):
+            pass
+        finally:
+            del self._frames[place]
+            if writer is not None:
+                writer.close()
 
     async def _read_frames(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._incoming += 1
-        with suppress(OSError, EOFError), closing(writer):
-            while self._incoming <= _CONNECTIONS_MAX:
+        """Read frames from an incoming connection."""
+        task = asyncio.current_task()
+        self._connections[task] = writer
+        try:
+            while len(self._connections) <= _CONNECTIONS_MAX:
                 length = int.from_bytes(await reader.readexactly(4), "big")
-                async with asyncio.timeout(_FRAME_S):
-                    head = await reader.readexactly(min(length, _HEAD_BYTES))
-                    # Only a member knows a session index, so strangers cannot tie up memory.
-                    is_member = head[2:] in self._observer.sessions.by_index
-                    if not 0 < length <= (_FRAME_BYTES_MAX if is_member else _DATAGRAM_BYTES_MAX):
-                        break
-                    packet = head + await reader.readexactly(length - len(head))
-                self._observer.hear(packet, None, time.monotonic())
-                self._flush()
-        self._incoming -= 1
+                if not 1 <= length <= _FRAME_BYTES_MAX:
+                    break
+                # A connection may be idle between frames, but a started frame must arrive in time.
+                self._hear(await asyncio.wait_for(self._read_frame(reader, length), _FRAME_S), None)
+        except (OSError, EOFError, TimeoutError, Garbage):
+            pass
+        finally:
+            del self._connections[task]
+            writer.close()
 
-    def _keep(self, task: asyncio.Task[None]) -> None:
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+    async def _read_frame(self, reader: asyncio.StreamReader, length: int) -> bytes:
+        """Read one frame. Raises Garbage if it is long and does not belong to a session."""
+        if length <= _SHORT_BYTES_MAX:
+            return await reader.readexactly(length)
+        head = await reader.readexactly(_HEAD_BYTES)
+        if not self._observer.may_send_long_frames(head):
+            raise Garbage("a long frame of a stranger")
+        async with self._long_frames:
+            return head + await reader.readexactly(length - _HEAD_BYTES)
 
-    async def _cancel_tasks(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
 
-
-def _socket(place: Endpoint, kind: int) -> socket.socket:
-    return socket.socket(
-        socket.AF_INET6 if ":" in place.address else socket.AF_INET, kind | socket.SOCK_NONBLOCK
-    )
+async def _connect(place: Endpoint) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connect with a segment size that fits every path that datagrams fit. Raises OSError."""
+    family = socket.AF_INET6 if ":" in place.address else socket.AF_INET
+    connection = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        connection.setblocking(False)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, _SEGMENT_BYTES)
+        await asyncio.get_running_loop().sock_connect(connection, place)
+        return await asyncio.open_connection(sock=connection)
+    except BaseException:
+        connection.close()
+        raise

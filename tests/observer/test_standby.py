@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from examples.observer.form import Garbage, pack, read, unpack
+from examples.observer.form import Garbage, pack, unpack
 from examples.observer.introductions import Endpoint
 from examples.observer.kinds import Message, State
 from examples.observer.members import Member, Update
 from examples.observer.observer import Observer
 from examples.observer.standby.ipsec import child_keys, ike_keys
-from examples.observer.standby.records import RecordCopy
+from examples.observer.standby.records import RecordCopy, read
 from examples.observer.standby.redirect import probe, reject_probe
 from examples.observer.standby.roles import Roles
 from gossipsa.cli.demo.client import Client
@@ -193,13 +193,11 @@ def test_standby_continues_above_a_claimant_that_died() -> None:
     assert (served.record.epoch.counter, served.tunnels[0].sent + 1) == (3, 0x47000000)
 
 
-def test_new_owner_replicates_its_ceiling_to_the_other_replica() -> None:
-    b, c = Standby("b").take_over(), Standby("c")
+def test_new_owner_grants_a_lane_that_it_does_not_use() -> None:
+    b = Standby().take_over()
     b.run(1)
-    c.receive("b", b.last(Message.PUT_RECORDS))
-    copy = c.roles.replica.copies[CLIENT]
-    assert (copy.record.owner, copy.record.keys[0].ceiling) == ("b", 0x430FFFFF)
-    assert copy.first_block(copy.record.keys[0])[0] > 0x430FFFFF
+    ((_, grants),) = b.last(Message.PUT_RECORDS)[1]
+    assert grants == [[SPI, 1 << 55]]
 
 
 @pytest.mark.parametrize(("point", "keeps", "asks_to_reclaim"), [(3, 1, 0), (5, 0, 0), (None, 0, 1)])
@@ -217,8 +215,7 @@ def test_conflict_rule(point: int | None, keeps: int, asks_to_reclaim: int) -> N
 def test_restarted_owner_gets_its_record_and_may_release_it() -> None:
     b = Standby()
     b.roles.hear_message("a", boot("d"), [Message.RECALL_RECORDS, 0], 0.0)
-    parts = [unpack(payload)[1:] for _, payload in b.sent[-2:]]
-    assert parts == [[[PUT[1][0][0]], False, 256], [[], True, 256]]
+    assert b.last(Message.RETURN_RECORDS)[1:] == [[PUT[1][0][0]], True, 256]
     b.roles.hear_message("a", boot("d"), unpack(pack([Message.RELEASE_RECORDS, [RECORD.version]])), 0.0)
     b.run(0.1)
     assert b.last(Message.CLAIM) == CLAIM

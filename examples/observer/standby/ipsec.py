@@ -8,7 +8,7 @@ import struct
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
-from examples.observer.standby.records import ChildSa, IkeSa, Record, SaCounters
+from examples.observer.standby.records import ChildSa, IkeSa, Record
 
 PRFS = {5: "sha256", 6: "sha384", 7: "sha512"}
 _AES_GCM_16, _CHACHA20_POLY1305 = 20, 28
@@ -81,10 +81,6 @@ class Tunnel:
         self.sent = numbers.start - 1
         counters = (each for each in record.counters if each.outbound_spi == child.outbound_spi)
         self.received = max((each.received for each in counters), default=0)
-
-    @property
-    def counters(self) -> SaCounters:
-        return SaCounters(self.child.outbound_spi, self.child.inbound_spi, self.sent, self.received)
 
     def decrypt(self, packet: bytes) -> tuple[bytes, int] | None:
         """Return the payload and its next header. The replay window has size 1, so late packets are lost."""

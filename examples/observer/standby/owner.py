@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from examples.observer.introductions import Endpoint
-from examples.observer.kinds import Message
+from examples.observer.kinds import Message, State
 from examples.observer.standby.ipsec import Tunnel
 from examples.observer.standby.link import GAVE_UP, Link
-from examples.observer.standby.records import Epoch, Instance, Ownership, Record, SentRequest, epoch_above
+from examples.observer.standby.records import (
+    Epoch,
+    Instance,
+    Ownership,
+    Record,
+    SaCounters,
+    SentRequest,
+    Version,
+    epoch_above,
+)
 from examples.observer.standby.redirect import Redirect
+from examples.observer.standby.replica import BLOCK, LANES, Copy
 
+_REPLICAS, _LISTED_MAX = 2, 64
 _RESEND_S = 0.5
 
 
@@ -18,13 +29,16 @@ _RESEND_S = 0.5
 class Served:
     record: Record
     tunnels: list[Tunnel]
+    spare_lanes: dict[int, int]
+    """By outbound SPI: the lanes that this instance holds and does not use."""
     uninformed: set[str]
     """Gateways that have to acknowledge this ownership."""
+    grants: dict[Instance, list[tuple[int, int]]] = field(default_factory=dict)
+    """The current replicas, with the lanes granted to each."""
+    acknowledged: dict[Instance, Version | None] = field(default_factory=dict)
 
 
 class Owner:
-    """Keeps the replicas that a client had. They still hold their lanes, so it needs to grant none."""
-
     def __init__(self, link: Link) -> None:
         self.served: dict[bytes, Served] = {}
         self._link = link
@@ -32,13 +46,13 @@ class Owner:
         """By the client's endpoint and the inbound SPI."""
         self._due_s = 0.0
 
-    def own(self, old: Record, epoch: Epoch, blocks: dict[int, range], redirect: Redirect) -> None:
+    def own(self, copy: Copy, epoch: Epoch, blocks: dict[int, range], redirect: Redirect) -> None:
         """Start to serve a client that has confirmed the redirect (section 12.6)."""
-        spis, unused = old.ike_sa.spis, max(redirect.unused_message_id, redirect.expected)
+        old, spis = copy.record, copy.record.ike_sa.spis
+        unused = max(redirect.unused_message_id, redirect.expected)
         record = (
             self._succeed(old, old.owner, epoch)
             ._replace(
-                replicas=[each for each in old.replicas if each != self._link.me],
                 last_redirect=SentRequest(spis, redirect.confirmed),
                 first_untaken=SentRequest(spis, redirect.expected) if redirect.expected < unused else None,
             )
@@ -46,7 +60,11 @@ class Owner:
             .with_ceilings({spi: block[-1] for spi, block in blocks.items()})
         )
         tunnels = [Tunnel(record, child, blocks[child.outbound_spi]) for child in record.state.children]
-        self.served[record.client] = Served(record, tunnels, {old.owner})
+        spare = {
+            spi: lanes & ~(1 << blocks[spi][0] // BLOCK % LANES) for (spi, _), lanes in copy.lanes.items()
+        }
+        uninformed = {old.owner, *(each.gateway for each in old.replicas)}
+        self.served[record.client] = Served(record, tunnels, spare, uninformed)
         for tunnel in tunnels:
             self._tunnels[Endpoint.of(*record.ike_sa.remote), tunnel.child.inbound_spi] = tunnel
         self._link.report(record, f"taken over from {old.owner}")
@@ -63,22 +81,47 @@ class Owner:
             self._link.datagrams.append((source, echo))
 
     def tick(self) -> None:
-        """Send every record again, with its current counters. This makes acknowledgements unnecessary."""
         link = self._link
         if link.now_s < self._due_s:
             return
         self._due_s = link.now_s + _RESEND_S
+        live = filter(None, map(link.live, sorted(link.members.live(least=State.ALIVE))))
+        able = [each for each in live if (data := link.metadata(each.gateway)).capacity and not data.draining]
         for served in self.served.values():
-            counters = [tunnel.counters for tunnel in served.tunnels]
-            record = served.record = served.record._replace(
-                counters=counters, sequence=served.record.sequence + 1
-            )
-            replicas = {each.gateway for each in record.replicas if link.live(each.gateway) == each}
-            for name in replicas:
-                link.send(name, Message.PUT_RECORDS, [[record]])
-            # An announcement could make a replica drop its copy, and with it its lanes.
-            for name in filter(link.live, served.uninformed - replicas):
-                link.send(name, Message.ANNOUNCE_OWNERSHIP, [record.ownership])
+            self._replicate(served, able)
+            # Replicas learn it from their copies. An announcement could make them drop their lanes.
+            for name in filter(link.live, served.uninformed - {each.gateway for each in served.grants}):
+                link.add(name, Message.ANNOUNCE_OWNERSHIP, served.record.ownership)
+
+    def _replicate(self, served: Served, able: list[Instance]) -> None:
+        """Replace lost replicas, and send the record to each replica that lacks its latest version."""
+        record = served.record
+        served.grants = {each: lanes for each, lanes in served.grants.items() if self._is_kept(each)}
+        for replica in sorted(able, key=lambda each: each not in record.replicas):
+            is_needed = len(served.grants.keys() & able) < _REPLICAS and len(served.grants) < _LISTED_MAX
+            if is_needed and replica not in served.grants:
+                served.grants[replica] = [(spi, _give_lane(served, spi)) for spi in served.spare_lanes]
+        counters = [
+            SaCounters(each.child.outbound_spi, each.child.inbound_spi, each.sent, each.received)
+            for each in served.tunnels
+        ]
+        if (counters, list(served.grants)) != (record.counters, record.replicas):
+            record = record._replace(counters=counters, replicas=list(served.grants))
+            record = served.record = record._replace(sequence=record.sequence + 1)
+        served.acknowledged = {each: served.acknowledged.get(each) for each in served.grants}
+        for replica, grants in served.grants.items():
+            if served.acknowledged[replica] != record.version and replica in able:
+                self._link.add(replica.gateway, Message.PUT_RECORDS, (record, grants))
+
+    def _is_kept(self, replica: Instance) -> bool:
+        """True unless the replica has restarted. One that was declared dead may return with its copy."""
+        member = self._link.members.get(replica.gateway)
+        return member is not None and member.words.boot == replica.boot
+
+    def record_acknowledged(self, sender: Instance, version: Version) -> None:
+        served = self.served.get(version.client)
+        if served and sender in served.grants:
+            served.acknowledged[sender] = version
 
     def ownership_acknowledged(self, sender: Instance, ownership: Ownership) -> None:
         served = self.served.get(ownership.client)
@@ -99,7 +142,7 @@ class Owner:
         if rival.epoch != ours.epoch:
             for name in filter(link.live, {sender.gateway, rival.owner}):
                 served.uninformed.add(name)
-                link.send(name, Message.ANNOUNCE_OWNERSHIP, [served.record.ownership])
+                link.add(name, Message.ANNOUNCE_OWNERSHIP, served.record.ownership)
         return True
 
     def _give_up(self, served: Served, rival: Ownership) -> None:
@@ -111,5 +154,12 @@ class Owner:
             # The client may still be sending to this gateway, so the rival has to reclaim it.
             next_id = record.first_untaken.message_id if record.first_untaken else None
             answer = (record.client, record.epoch, GAVE_UP, next_id or record.ike_sa.message_id_initiator)
-            self._link.send(rival.owner, Message.ANSWER_OFFERS, [answer])
+            self._link.add(rival.owner, Message.ANSWER_OFFERS, answer)
         self._link.report(record, f"yielded to {rival.owner}")
+
+
+def _give_lane(served: Served, spi: int) -> int:
+    """Give up the highest spare lane of a key for good (rule R2). Returns it as a bit set, or 0."""
+    lane = 1 << served.spare_lanes[spi].bit_length() >> 1
+    served.spare_lanes[spi] ^= lane
+    return lane

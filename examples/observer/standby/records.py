@@ -1,31 +1,43 @@
 """The structures of replication and takeover, as docs/internals/protocol-messages.md lists them.
 
-A field of type `Any` is only passed on to the next replica.
+`read` validates a value by the annotations. A field of type `Any` is only passed on to the next replica.
 """
+
+# ruff: noqa: RUF012 - the default lists are never modified
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Annotated, Any, NamedTuple
+from functools import cache
+from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
-from examples.observer.form import U32, U64, Address, Bytes8, Bytes16, Count, Name, Port
+from examples.observer.form import Form, Garbage, address, array, blob, fields, flag, number, text
 
-MessageId = Annotated[int, range((1 << 32) - 15)]
+T = TypeVar("T")
+Id = Annotated[bytes, blob(16)]
+IkeSpi = Annotated[bytes, blob(8)]
+Address = Annotated[bytes, address]
+Secret = Annotated[bytes, blob(0, 1 << 16)]
+Name = Annotated[str, text()]
+U32 = Annotated[int, number((1 << 32) - 1)]
+U64 = Annotated[int, number()]
+Count = Annotated[int, number(1 << 62)]
+MessageId = Annotated[int, number((1 << 32) - 16)]
+_LIST_MAX = 256
 
 
 class Epoch(NamedTuple):
     counter: Count
-    boot: Bytes16
+    boot: Id
 
 
 class Instance(NamedTuple):
     gateway: Name
-    boot: Bytes16
+    boot: Id
 
 
 class IkeSpis(NamedTuple):
-    initiator: Bytes8
-    responder: Bytes8
+    initiator: IkeSpi
+    responder: IkeSpi
 
 
 class SentRequest(NamedTuple):
@@ -35,7 +47,7 @@ class SentRequest(NamedTuple):
 
 class PackedEndpoint(NamedTuple):
     address: Address
-    port: Port
+    port: Annotated[int, number(65_535)]
 
 
 class IkeSa(NamedTuple):
@@ -47,10 +59,10 @@ class IkeSa(NamedTuple):
     encryption_key_bits: U32
     integrity: U32 | None
     dh: Any
-    nonce_i: bytes
-    nonce_r: bytes
-    shared_secret: bytes
-    old_sk_d: bytes | None
+    nonce_i: Secret
+    nonce_r: Secret
+    shared_secret: Secret
+    old_sk_d: Secret | None
     old_prf: U32 | None
     authentication: Any
     local: PackedEndpoint
@@ -66,7 +78,7 @@ class IkeSa(NamedTuple):
     message_id_initiator: MessageId = 0
     message_id_responder: MessageId = 0
     established: Any = False
-    additional_secrets: bytes | None = None
+    additional_secrets: Secret | None = None
     additional_key_exchanges: Any = ()
     is_sk_d_known: bool = True
 
@@ -86,19 +98,19 @@ class ChildSa(NamedTuple):
     inbound_cpi: Any
     outbound_cpi: Any
     we_initiated: bool
-    nonce_i: bytes
-    nonce_r: bytes
-    shared_secret: bytes | None
+    nonce_i: Secret
+    nonce_r: Secret
+    shared_secret: Secret | None
     local_selectors: Any
     remote_selectors: Any
-    additional_secrets: bytes | None = None
+    additional_secrets: Secret | None = None
     additional_key_exchanges: Any = ()
 
 
 class ClientState(NamedTuple):
     ike_sas: list[IkeSa]
-    children: Sequence[ChildSa] = ()
-    uncarried: Sequence[Any] = ()
+    children: list[ChildSa] = []
+    uncarried: list[Any] = []
 
 
 class KeyNumbers(NamedTuple):
@@ -115,16 +127,16 @@ class SaCounters(NamedTuple):
 
 
 class Record(NamedTuple):
-    client: Bytes16
+    client: Id
     owner: Name
     epoch: Epoch
     sequence: Count
     state: ClientState
     keys: list[KeyNumbers]
     replicas: list[Instance]
-    counters: Sequence[SaCounters] = ()
+    counters: list[SaCounters] = []
     home: Any = ""
-    former_owners: Sequence[Name] = ()
+    former_owners: list[Name] = []
     last_redirect: SentRequest | None = None
     first_untaken: SentRequest | None = None
     found_ike_sa: IkeSpis | None = None
@@ -165,7 +177,7 @@ class Record(NamedTuple):
         ]
         return self._replace(keys=keys)
 
-    def with_counters(self, counters: Sequence[SaCounters]) -> Record:
+    def with_counters(self, counters: list[SaCounters]) -> Record:
         """Merge counters, and keep the higher ones."""
         ordered = sorted([*self.counters, *counters], key=lambda each: (each.received, each.sent))
         highest = {each.outbound_spi: each for each in ordered}
@@ -176,39 +188,48 @@ class Record(NamedTuple):
 class Version(NamedTuple):
     """A `RecordVersion`, or an `Offer`, which has the same fields."""
 
-    client: Bytes16
+    client: Id
     epoch: Epoch
     sequence: Count
 
 
 class RecordCopy(NamedTuple):
     record: Record
-    grants: Sequence[tuple[U32, U64]] = ()
+    grants: list[tuple[U32, U64]] = []
     """Outbound SPI and lanes."""
 
 
+class Amendment(NamedTuple):
+    client: Id
+    epoch: Epoch
+    sequence: Count
+    since: Count
+    message_id_initiator: MessageId
+    message_id_responder: MessageId
+
+
 class CounterUpdate(NamedTuple):
-    client: Bytes16
+    client: Id
     epoch: Epoch
     counters: list[SaCounters]
 
 
 class ClientClaim(NamedTuple):
-    client: Bytes16
+    client: Id
     epoch: Epoch
     ceilings: list[tuple[U32, U64]]
     """Outbound SPI and ceiling."""
 
 
 class ClaimAnswer(NamedTuple):
-    client: Bytes16
+    client: Id
     claimed: Epoch
-    verdict: Annotated[int, range(1, 4)]
+    verdict: Annotated[int, number(3, least=1)]
     known: Epoch
 
 
 class Ownership(NamedTuple):
-    client: Bytes16
+    client: Id
     owner: Name
     epoch: Epoch
     obeyed: SentRequest | None = None
@@ -221,3 +242,39 @@ class Ownership(NamedTuple):
 
 def epoch_above(epoch: Epoch, boot: bytes) -> Epoch:
     return Epoch(min(epoch.counter + 1, 1 << 62), boot)
+
+
+def read(kind: type[T], value: object) -> T:
+    """Validate a decoded MessagePack value, and convert it to `kind`. Raises Garbage."""
+    converted: T = _form_of(kind)(value)  # type: ignore[arg-type]
+    return converted
+
+
+@cache
+def _form_of(kind: Any) -> Form:
+    origin, arguments = get_origin(kind), get_args(kind)
+    if origin is Annotated:
+        form: Form = arguments[1]
+        return form
+    if origin is list:
+        return array(_form_of(arguments[0]), _LIST_MAX)
+    if origin is tuple:
+        return lambda value: tuple(fields(*map(_form_of, arguments))(value))
+    if origin is not None:  # X | None
+        return lambda value: None if value is None else _form_of(arguments[0])(value)
+    if kind is Any:
+        return _passed_on
+    if kind is bool:
+        return flag
+    forms = map(_form_of, get_type_hints(kind, include_extras=True).values())
+    struct = fields(*forms, defaults=tuple(kind._field_defaults.values()))
+    return lambda value: kind(*struct(value))
+
+
+def _passed_on(value: Any, depth: int = 4) -> Any:
+    """Accept any value that can be encoded again."""
+    if type(value) is list and depth:
+        return [_passed_on(each, depth - 1) for each in value]
+    if value is not None and type(value) not in (bool, int, str, bytes):
+        raise Garbage("a simple value is expected")
+    return value

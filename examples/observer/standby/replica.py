@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from examples.observer.kinds import Message
-from examples.observer.observer import SHARDS
 from examples.observer.standby.ipsec import CIPHERS, PRFS
-from examples.observer.standby.link import Link
+from examples.observer.standby.link import BATCH, Link, batches
 from examples.observer.standby.records import (
+    Amendment,
     CounterUpdate,
     Instance,
     KeyNumbers,
@@ -38,8 +38,6 @@ class Copy:
     """Why this gateway could not serve the client; empty if it could."""
     expires_s: float
     is_released: bool = False
-    needs_verdict: bool = False
-    """True once there was an obstacle. Without a verdict, the owner counts a copy as protection."""
 
     def first_block(self, key: KeyNumbers) -> range | None:
         """Return our first block above all numbers that may have been sent under a key (rule R4)."""
@@ -57,6 +55,8 @@ class Replica:
         self._link = link
         self._granted: dict[tuple[bytes, Key], int] = {}
         """Every lane that was ever granted to this instance. None is accepted twice (rule R2)."""
+        self._verdicts: dict[bytes, int] = {}
+        """Clients with an unacknowledged verdict, and the number of the last message that contained it."""
         self._number, self._due_s = 0, 0.0
 
     def put(self, sender: Instance, received: RecordCopy) -> None:
@@ -72,7 +72,7 @@ class Replica:
         if known is None or known.record.version < record.version:
             self._store(received, known)
         if self._current(sender, record.version):
-            self._link.send(sender.gateway, Message.ACKNOWLEDGE_RECORDS, [record.version])
+            self._link.add(sender.gateway, Message.ACKNOWLEDGE_RECORDS, record.version)
 
     def _store(self, received: RecordCopy, known: Copy | None) -> None:
         record, grants, lanes = received.record, dict(received.grants), {}
@@ -90,7 +90,9 @@ class Replica:
                 record = record.with_counters(known.record.counters)
         copy = self.copies[record.client] = Copy(record, lanes, "", self._link.now_s + _HOLD_S)
         copy.obstacle = self._obstacle(copy)
-        copy.needs_verdict = bool(copy.obstacle or (known and known.needs_verdict))
+        if copy.obstacle or (known and known.obstacle):
+            # Without a verdict, the owner would count this copy as protection.
+            self._verdicts[record.client] = 0
 
     def _obstacle(self, copy: Copy) -> str:
         sa, (ike_sas, children, uncarried) = copy.record.ike_sa, copy.record.state
@@ -111,6 +113,17 @@ class Replica:
             return "other: the observer has no lane, and cannot rekey"
         return ""
 
+    def amend(self, sender: Instance, replicas: list[Instance], change: Amendment) -> None:
+        version = Version(*change[:3])
+        copy = self._current(sender, version)
+        if copy and change.since <= copy.record.sequence < change.sequence:
+            copy.record = copy.record._replace(sequence=change.sequence, replicas=replicas).with_ike_sa(
+                message_id_initiator=change.message_id_initiator,
+                message_id_responder=change.message_id_responder,
+            )
+        if copy and copy.record.sequence >= change.sequence:
+            self._link.add(sender.gateway, Message.ACKNOWLEDGE_RECORDS, version)
+
     def count(self, sender: Instance, update: CounterUpdate) -> None:
         if copy := self._current(sender, Version(update.client, update.epoch, 0)):
             copy.record = copy.record.with_counters(update.counters)
@@ -119,7 +132,7 @@ class Replica:
         copy = self.copies.get(version.client)
         if copy and copy.record.owner == sender.gateway and copy.record.version <= version:
             del self.copies[version.client]
-        self._link.send(sender.gateway, Message.ACKNOWLEDGE_DROPS, [version])
+        self._link.add(sender.gateway, Message.ACKNOWLEDGE_DROPS, version)
 
     def release(self, sender: Instance, version: Version) -> None:
         copy = self.copies.get(version.client)
@@ -137,35 +150,39 @@ class Replica:
         else:
             if copy and copy.record.epoch < ownership.epoch:
                 del self.copies[ownership.client]
-            self._link.send(sender.gateway, Message.ACKNOWLEDGE_OWNERSHIP, [ownership])
+            self._link.add(sender.gateway, Message.ACKNOWLEDGE_OWNERSHIP, ownership)
 
     def return_records(self, to: Instance) -> None:
-        """Give a restarted owner the records of its earlier instances (section 16)."""
-        for copy in self.copies.values():
-            if copy.record.owner == to.gateway and copy.record.epoch.boot != to.boot:
-                self._link.send(to.gateway, Message.RETURN_RECORDS, [copy.record], False, SHARDS)
-        self._link.send(to.gateway, Message.RETURN_RECORDS, [], True, SHARDS)
+        """Give a restarted owner the records of its earlier instances, all in one response."""
+        records = [copy.record for copy in self.copies.values() if copy.record.owner == to.gateway]
+        parts = batches([record for record in records if record.epoch.boot != to.boot]) or [[]]
+        for part in parts:
+            self._link.send(to.gateway, Message.RETURN_RECORDS, part, part is parts[-1], 256)
+
+    def verdicts_acknowledged(self, number: int) -> None:
+        self._verdicts = {
+            client: sent for client, sent in self._verdicts.items() if not sent or sent != number
+        }
 
     def tick(self) -> None:
-        """Once a second, repeat the verdicts, and expire the copies of owners that are gone."""
+        """Once a second, expire the copies of owners that are gone, and send the unacknowledged verdicts."""
         link = self._link
         if link.now_s < self._due_s:
             return
         self._due_s = link.now_s + _RESEND_S
         for client, copy in tuple(self.copies.items()):
-            record = copy.record
-            if link.live(record.owner) == (record.owner, record.epoch.boot):
+            if link.live(copy.record.owner) == (copy.record.owner, copy.record.epoch.boot):
                 copy.expires_s = link.now_s + _HOLD_S
-                if copy.needs_verdict:
-                    self._number += 1
-                    link.send(
-                        record.owner,
-                        Message.TELL_VERDICTS,
-                        self._number,
-                        [(client, record.epoch, copy.obstacle)],
-                    )
             elif link.now_s >= copy.expires_s:
                 del self.copies[client]
+        self._verdicts = {client: sent for client, sent in self._verdicts.items() if client in self.copies}
+        pending = [self.copies[client] for client in self._verdicts]
+        for owner in filter(link.live, {copy.record.owner for copy in pending}):
+            self._number += 1
+            for copy in [copy for copy in pending if copy.record.owner == owner][:BATCH]:
+                self._verdicts[copy.record.client] = self._number
+                verdict = (copy.record.client, copy.record.epoch, copy.obstacle)
+                link.add(owner, Message.TELL_VERDICTS, verdict, head=(self._number,))
 
     def _current(self, sender: Instance, version: Version) -> Copy | None:
         """Return the copy if the sender owns it in this epoch. Correct a sender whose epoch is outdated."""
@@ -176,4 +193,4 @@ class Replica:
         return copy if is_current else None
 
     def _correct(self, to: str, record: Record) -> None:
-        self._link.send(to, Message.ANNOUNCE_OWNERSHIP, [record.ownership])
+        self._link.add(to, Message.ANNOUNCE_OWNERSHIP, record.ownership)

@@ -6,22 +6,24 @@ import os
 from collections.abc import Callable
 from typing import Any
 
-from examples.observer.form import U64, Name, read
 from examples.observer.introductions import Endpoint
 from examples.observer.kinds import Message
-from examples.observer.members import Metadata
 from examples.observer.observer import Observer
-from examples.observer.standby.link import NON_ESP_MARKER, REFUSED, Link
+from examples.observer.standby.link import NON_ESP_MARKER, REFUSED, Link, Metadata
 from examples.observer.standby.owner import Owner
 from examples.observer.standby.records import (
+    U64,
+    Amendment,
     ClaimAnswer,
     ClientClaim,
     CounterUpdate,
     Instance,
+    Name,
     Ownership,
     PackedEndpoint,
     RecordCopy,
     Version,
+    read,
 )
 from examples.observer.standby.redirect import is_probe_response, reject_probe
 from examples.observer.standby.replica import Replica
@@ -39,6 +41,7 @@ class Roles:
         self.replica, self.owner = Replica(self.link), Owner(self.link)
         self._takeovers = Takeovers(self.link, self.replica, self.owner)
         self._version_handlers: dict[int, Callable[[Instance, Version], None]] = {
+            Message.ACKNOWLEDGE_RECORDS: self.owner.record_acknowledged,
             Message.DROP_RECORDS: self.replica.drop,
             Message.RELEASE_RECORDS: self.replica.release,
             Message.END_CLAIMS: self._takeovers.hear_end,
@@ -52,6 +55,7 @@ class Roles:
         self.replica.tick()
         self._takeovers.tick()
         self.owner.tick()
+        self.link.flush()
 
     def hear_datagram(self, data: bytes, source: Endpoint, now_s: float) -> None:
         self.link.now_s, message = now_s, data.removeprefix(NON_ESP_MARKER)
@@ -69,6 +73,7 @@ class Roles:
         self.link.now_s = now_s
         self._dispatch(Instance(name, boot), message)
         self._takeovers.end_obsolete()
+        self.link.flush()
 
     def _dispatch(self, sender: Instance, message: list[Any]) -> None:
         link, replica, owner, takeovers = self.link, self.replica, self.owner, self._takeovers
@@ -79,18 +84,24 @@ class Roles:
                     is_for_us = (record.owner, record.epoch.boot) == sender and link.me in record.replicas
                     if is_for_us and record.is_well_formed and not owner.keeps(sender, record.ownership):
                         replica.put(sender, copy)
+            case [Message.AMEND_RECORDS, *values]:
+                replicas, amendments = read(tuple[list[Instance], list[Amendment]], values)
+                for amendment in amendments:
+                    replica.amend(sender, replicas, amendment)
             case [Message.UPDATE_COUNTERS, updates, *rest]:
                 updates, number = read(tuple[list[CounterUpdate], U64], [updates, *rest, 0])
                 for update in updates:
                     replica.count(sender, update)
                 link.send(sender.gateway, Message.ACKNOWLEDGE_COUNTERS, number)
+            case [Message.ACKNOWLEDGE_VERDICTS, int(number), *_]:
+                replica.verdicts_acknowledged(number)
             case [Message.RECALL_RECORDS, *_]:
                 replica.return_records(sender)
             case [Message.CLAIM, *values]:
                 former, claims = read(tuple[Name, list[ClientClaim]], values)
                 for claim in claims:
                     answer = (claim.client, claim.epoch, *takeovers.judge(sender, former, claim))
-                    link.send(sender.gateway, Message.ANSWER_CLAIMS, [answer])
+                    link.add(sender.gateway, Message.ANSWER_CLAIMS, answer)
             case [Message.ANSWER_CLAIMS, answers, *_]:
                 for each in read(list[ClaimAnswer], answers):
                     takeovers.hear_answer(sender, each)
@@ -107,4 +118,4 @@ class Roles:
                     self._version_handlers[kind](sender, version)
 
     def _refuse_offer(self, sender: Instance, offer: Version) -> None:
-        self.link.send(sender.gateway, Message.ANSWER_OFFERS, [(offer.client, offer.epoch, REFUSED)])
+        self.link.add(sender.gateway, Message.ANSWER_OFFERS, (offer.client, offer.epoch, REFUSED))

@@ -53,7 +53,6 @@ class Takeover:
 class _Probing:
     """The liveness probes to one gateway's IKE daemon."""
 
-    addresses: list[bytes]
     spi: bytes
     silent_s: float
     """When the IKE daemon counts as dead, unless it answers first."""
@@ -95,7 +94,7 @@ class Takeovers:
             if takeover.redirect is not None:
                 # The client may have followed the redirect, so its owner has to reclaim it.
                 answer = (client, base.epoch, GAVE_UP, takeover.redirect.expected)
-                self._link.send((copy.record if copy else base).owner, Message.ANSWER_OFFERS, [answer])
+                self._link.add((copy.record if copy else base).owner, Message.ANSWER_OFFERS, answer)
 
     # Liveness probes
 
@@ -103,18 +102,17 @@ class Takeovers:
         link, owners = self._link, {copy.record.owner for copy in self._replica.copies.values()}
         doubted = [name for name in owners if link.state(name) in (State.SUSPECT, State.FAILED)]
         self._probing = {name: self._probing.get(name) or self._start_probing(name) for name in doubted}
-        for probing in self._probing.values():
+        for name, probing in self._probing.items():
             if probing.due_s <= link.now_s < probing.silent_s:
                 probing.due_s = link.now_s + _PROBE_S
-                for address in probing.addresses:
+                for address in link.metadata(name).ike_addresses:
                     link.send_ike(PackedEndpoint(address, link.local.port), probe(probing.spi, link.draw))
 
     def _start_probing(self, name: str) -> _Probing:
         link = self._link
-        listed = member.metadata.ike_addresses if (member := link.members.get(name)) else ()
-        addresses = [each for each in listed if len(each) == len(link.local.address)]
-        wait_s = 2 * link.round_trip_s(name) + _PROBE_WAIT_S if addresses else float("inf")
-        return _Probing(addresses, link.draw(8), link.now_s + wait_s)
+        can_probe = len(link.local.address) in map(len, link.metadata(name).ike_addresses)
+        wait_s = 2 * link.round_trip_s(name) + _PROBE_WAIT_S if can_probe else float("inf")
+        return _Probing(link.draw(8), link.now_s + wait_s)
 
     def hear_probe_response(self, spi: bytes) -> None:
         for probing in self._probing.values():
@@ -160,7 +158,7 @@ class Takeovers:
         takeover.asked = {each.gateway for each in record.replicas if link.live(each.gateway)}
         ceilings = [(spi, block[-1]) for spi, block in takeover.blocks.items()]
         for name in takeover.asked:
-            link.send(name, Message.CLAIM, record.owner, [(record.client, takeover.epoch, ceilings)])
+            link.add(name, Message.CLAIM, (record.client, takeover.epoch, ceilings), head=(record.owner,))
         waits_s = (2 * link.round_trip_s(name) + _CLAIM_WAIT_S for name in takeover.asked)
         takeover.due_s = link.now_s + max(waits_s, default=0.0)
 
@@ -192,7 +190,7 @@ class Takeovers:
         link.report(record, "did not confirm the redirect")
         self._wait(takeover, _RETRY_S)
         for name in filter(link.live, (each.gateway for each in record.replicas)):
-            link.send(name, Message.END_CLAIMS, [Version(record.client, takeover.epoch, 0)])
+            link.add(name, Message.END_CLAIMS, Version(record.client, takeover.epoch, 0))
 
     def hear_ike(self, message: bytes) -> None:
         """Commit a takeover if this message confirms its redirect (rule R7)."""
@@ -203,8 +201,8 @@ class Takeovers:
         expected = takeover.redirect.expected
         if takeover.redirect.hear(message):
             del self._running[client], self._redirected[message[:16]]
-            record = self._replica.copies.pop(client).record
-            self._owner.own(record, takeover.epoch, takeover.blocks, takeover.redirect)
+            copy = self._replica.copies.pop(client)
+            self._owner.own(copy, takeover.epoch, takeover.blocks, takeover.redirect)
         elif takeover.redirect.expected > expected:
             takeover.due_s = self._link.now_s
 
@@ -214,7 +212,7 @@ class Takeovers:
         """Return the verdict on a claim, and the highest known epoch: the table in section 12.5."""
         link, copy = self._link, self._replica.copies.get(claim.client)
         if served := self._owner.served.get(claim.client):
-            link.send(sender.gateway, Message.ANNOUNCE_OWNERSHIP, [served.record.ownership])
+            link.add(sender.gateway, Message.ANNOUNCE_OWNERSHIP, served.record.ownership)
             return OWNER_ALIVE, served.record.epoch
         if claim.epoch.boot != sender.boot:
             return OUTBID, claim.epoch
