@@ -56,7 +56,7 @@ class TakeoverPriority(FailoverComponent):
         self._busy_until_ns: dict[tuple[GatewayName, GatewayName], int] = {}
         """By owner and claimant: until when the claimant's next claim is expected."""
         self._left: dict[GatewayName, tuple[int, int]] = {}
-        """By dead owner: how many of its clients had no new owner yet, and when that number was new."""
+        """By dead owner: how many of its clients had no new owner yet, and when that number last fell."""
 
     def sharing(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> list[GatewayInstance]:
         """Return the replicas that may share a large group of clients. Empty if a service address decides."""
@@ -100,7 +100,7 @@ class TakeoverPriority(FailoverComponent):
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Record that the gateway `by` is working through the clients of `owner`."""
         left = self._store.count_of(owner)
-        self._left[owner] = (left, now_ns)
+        self._left[owner] = (left, now_ns - _PROGRESS_NS)
         busy_ns = _BUSY_WITH_MANY_NS if left > SHARED_MIN else _BUSY_NS
         self._busy_until_ns[owner, by] = max(now_ns + busy_ns, self._busy_until_ns.get((owner, by), 0))
 

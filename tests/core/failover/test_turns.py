@@ -119,6 +119,7 @@ def test_a_rival_with_many_claims_makes_progress_while_the_copies_of_the_dead_ow
 
     assert not is_progressing(0)
     replica.turns.claimed(OWNER.gateway, by=NEARER.gateway, now_ns=0)
+    assert not is_progressing(1)
     assert is_progressing(30, gained=replica.clients[:1])
     assert is_progressing(40)
     assert not is_progressing(60)
