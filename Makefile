@@ -29,7 +29,7 @@ test-all: $(STAMP)
 
 # Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system.
 lab: $(STAMP)
-	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab
+	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab tests/backends/kernel tests/client
 
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)

@@ -8,13 +8,14 @@ from pathlib import Path
 import pytest
 
 from tests.lab import systems
+from tests.lab.conftest import SYSTEMS
 from tests.lab.kernel import KernelUnavailableError, run_job
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("system", systems.chosen())
+@pytest.mark.parametrize("system", SYSTEMS)
 def test_keys_follow_from_those_of_the_kernel(tmp_path: Path, system: str) -> None:
     try:
         result = run_job(

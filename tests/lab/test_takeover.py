@@ -10,9 +10,9 @@ pytestmark = pytest.mark.lab
 _SCENARIOS = (
     "takeover_one",
     "takeover_fifty",
-    "takeover_ipv6_outside",
+    pytest.param("takeover_ipv6_outside", marks=pytest.mark.long),
     "takeover_certificates_and_both_families_inside",
-    "takeover_eap",
+    pytest.param("takeover_eap", marks=pytest.mark.long),
 )
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, WITHOUT_ESP
 from tests.lab import systems
+from tests.lab.conftest import SYSTEMS
 from tests.lab.kernel import KernelUnavailableError, run_job
 
 REPOSITORY = Path(__file__).resolve().parents[3]
@@ -56,7 +57,7 @@ def test_policies_routes_and_raw_sockets_of_this_host() -> None:
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("system", systems.chosen())
+@pytest.mark.parametrize("system", SYSTEMS)
 def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
     try:
         result = run_job(
