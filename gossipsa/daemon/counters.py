@@ -23,7 +23,7 @@ from gossipsa.ipsec.security_association import ClientState, SaCounters
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
 _LOOKUP_COST = 3
-"""Looking up an SA takes about as long as dumping this many."""
+"""An estimate: looking up one SA takes as long as dumping this many."""
 _REUSE = (
     "the kernel encrypted several packets with the same sequence number. This happens to large packets "
     "from virtual machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these "

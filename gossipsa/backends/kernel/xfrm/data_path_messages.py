@@ -18,7 +18,7 @@ from gossipsa.backends.kernel.data_paths import own_reqid
 from gossipsa.backends.kernel.number_setting import check_numbers
 from gossipsa.backends.kernel.prefix import covering_prefix
 from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
-from gossipsa.backends.kernel.xfrm.messages import around_selector, encode
+from gossipsa.backends.kernel.xfrm.messages import around_selector, encode, interface_attributes
 from gossipsa.backends.kernel.xfrm.sa_messages import ring_after
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
@@ -165,7 +165,7 @@ def _policy_frame(direction: Direction, priority: int, flags: int, interface_id:
     """Return the parts of a NEWPOLICY before its selector, between that and its template, and after it."""
     body = UserPolicyInfo(priority=priority, direction=direction, flags=flags)
     message = encode(
-        XfrmMessageType.NEWPOLICY, body, [("XFRMA_TMPL", UserTemplate()), *_interface(interface_id)]
+        XfrmMessageType.NEWPOLICY, body, [("XFRMA_TMPL", UserTemplate()), *interface_attributes(interface_id)]
     )
     head, rest = around_selector(message)
     middle, _, tail = rest.rpartition(UserTemplateField.pack(UserTemplate()))
@@ -178,7 +178,9 @@ def encode_policy_request(
     """Encode a GETPOLICY or DELPOLICY."""
     body = UserPolicyId(selector=SELECTOR.pack(*policy.selector), direction=policy.direction)
     return encode(
-        kind, body, _interface((outbound if policy.direction == Direction.OUT else inbound).interface_id)
+        kind,
+        body,
+        interface_attributes((outbound if policy.direction == Direction.OUT else inbound).interface_id),
     )
 
 
@@ -267,7 +269,3 @@ def _selector(source: _End, destination: _End, family: int, protocol: int) -> Se
     return Selector(
         destination[0], source[0], *destination[2:], *source[2:], family, destination[1], source[1], protocol
     )
-
-
-def _interface(interface_id: int) -> list[tuple[str, Any]]:
-    return [("XFRMA_IF_ID", interface_id)] if interface_id else []

@@ -184,6 +184,11 @@ def encode(
     )
 
 
+def interface_attributes(interface_id: int) -> list[tuple[str, Any]]:
+    """Return the attributes that tie a policy to an XFRM interface ID; none for 0."""
+    return [("XFRMA_IF_ID", interface_id)] if interface_id else []
+
+
 def around_selector(message: bytearray) -> tuple[bytes, bytes]:
     """Return what precedes and follows the selector of a policy message, for use with other selectors."""
     return bytes(message[: _HEADER.size]), bytes(message[_HEADER.size + SELECTOR.size :])

@@ -15,12 +15,12 @@ from collections.abc import Awaitable, Callable, Collection, Container, Iterable
 from functools import lru_cache
 from itertools import product
 from socket import AF_INET, AF_INET6
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, prefix_of
-from gossipsa.backends.kernel.xfrm.messages import around_selector, encode
+from gossipsa.backends.kernel.xfrm.messages import around_selector, encode, interface_attributes
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
@@ -331,7 +331,7 @@ def encode_block(
 @lru_cache(maxsize=256)
 def _block_frame(priority: int, interface_id: int, direction: Direction) -> tuple[bytes, bytes]:
     body = UserPolicyInfo(priority=priority, direction=direction, action=Action.BLOCK)
-    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, _interface(interface_id)))
+    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, interface_attributes(interface_id)))
 
 
 def encode_unblock(
@@ -339,7 +339,7 @@ def encode_unblock(
 ) -> bytearray:
     """Encode the DELPOLICY for a block or a guard."""
     body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=direction)
-    return encode(XfrmMessageType.DELPOLICY, body, _interface(interface_id))
+    return encode(XfrmMessageType.DELPOLICY, body, interface_attributes(interface_id))
 
 
 def encode_delete(record: PolicyRecord) -> bytearray:
@@ -348,11 +348,7 @@ def encode_delete(record: PolicyRecord) -> bytearray:
         selector=SELECTOR.pack(*record.selector), policy_index=record.policy_index, direction=record.direction
     )
     mark = [] if record.mark is None else [("XFRMA_MARK", record.mark)]
-    return encode(XfrmMessageType.DELPOLICY, body, [*mark, *_interface(record.interface_id)])
-
-
-def _interface(interface_id: int) -> list[tuple[str, Any]]:
-    return [("XFRMA_IF_ID", interface_id)] if interface_id else []
+    return encode(XfrmMessageType.DELPOLICY, body, [*mark, *interface_attributes(record.interface_id)])
 
 
 def remote_network(record: PolicyRecord) -> Network:
