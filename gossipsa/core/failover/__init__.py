@@ -35,6 +35,8 @@ The modules, by topic:
         priority               which replica goes first, and which client
         claims                 agreement among the replicas
         takeovers              the actions of the takeover states
+        slots                  how many takeovers run at a time
+        retries                a takeover that does not succeed
         installing             installs and removes a client's SAs
         forwarding             traffic for a service address's clients before they have answered
         activation_retries     repeats an activation that the IKE daemon has failed

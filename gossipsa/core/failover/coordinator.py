@@ -1,7 +1,7 @@
 """The entry point for takeovers: turns inputs into events of the state machine in `states.py`.
 
 The inputs are membership changes, service address moves, mesh messages, results of effects, and clients' IKE
-messages. The actions that the events trigger are in takeovers.py and claims.py.
+messages. The actions that the events trigger are listed in `states.ACTIONS`.
 """
 
 from __future__ import annotations

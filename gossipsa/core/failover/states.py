@@ -281,24 +281,24 @@ ACTIONS: Mapping[State, Actions] = {
     State.WAITING: Actions(
         enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._wait"),
         timeout="takeovers._wait_timed_out",
-        leave="takeovers._leave_claim_queue",
+        leave="slots._leave_claim_queue",
     ),
     State.CLAIMING: Actions(enter="claims._claim", timeout="claims._claim_timed_out"),
-    State.QUEUED: Actions(enter="takeovers._enqueue", leave="takeovers._dequeue"),
+    State.QUEUED: Actions(enter="slots._enqueue", leave="slots._dequeue"),
     State.INSTALLING: Actions(enter="takeovers._install"),
-    State.READY: Actions(enter="takeovers._await_slot", leave="takeovers._leave_ready_queue"),
+    State.READY: Actions(enter="slots._await_slot", leave="slots._leave_ready_queue"),
     State.REDIRECTING: Actions(
         enter="takeovers._redirect",
         enter_from={State.READY: "takeovers._redirect_ready"},
         timeout="takeovers._send_redirect",
-        leave="takeovers._free_slot",
+        leave="slots._free_slot",
     ),
     State.ACTIVATING: Actions(enter="takeovers._commit"),
-    State.YIELDED: Actions(enter="takeovers._yield", timeout="takeovers._yield_timed_out"),
+    State.YIELDED: Actions(enter="retries._yield", timeout="retries._yield_timed_out"),
     State.REMOVING: Actions(
-        enter="takeovers._remove", enter_from={State.ACTIVATING: "takeovers._disown_and_remove"}
+        enter="retries._remove", enter_from={State.ACTIVATING: "retries._disown_and_remove"}
     ),
-    State.HELD: Actions(enter="takeovers._hold", timeout="takeovers._retry_or_give_up"),
+    State.HELD: Actions(enter="retries._hold", timeout="retries.retry_or_give_up"),
     State.OURS: Actions(
         enter_from=dict.fromkeys(IN_TAKEOVER, "takeovers._serve") | dict.fromkeys(IN_MOVE, "reclaims._keep")
     ),

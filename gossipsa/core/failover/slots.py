@@ -1,0 +1,191 @@
+"""Limits how many takeovers run at a time, and queues the other clients.
+
+At most `installs_at_once_max` clients have a slot. A client holds its slot from `installing` until it
+answers, or until it has been silent for so long that it would delay the others. Clients wait in three queues:
+for room to be claimed, for a slot in which to be installed, and in `ready` for a slot in which to be
+contacted.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.forwarding import EarlyForwarding
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.priority import InstallQueue
+from gossipsa.core.failover.states import Event, State
+from gossipsa.identifiers import ClientId
+
+_BEGUN_AT_ONCE = 16
+"""Clients claimed or installed in one run, about 5 ms of work, so that other work is not delayed."""
+_CLAIMS_PER_SLOT = 2
+"""Clients claimed ahead for each slot. This keeps the queue filled while further claims are in flight.
+Claiming all clients at once would make the first wait for the claims of the last."""
+_SENDINGS_WITH_SLOT = 3
+"""A client that has not answered this many transmissions of its redirect loses its slot."""
+_SLOTS_PER_SCOUT = 8
+"""Scouts are contacted while other clients wait to be installed, to learn whether packets arrive here."""
+_ANSWERED_WITHIN_NS = 500_000_000
+"""Slower responses are not used as timing samples: the client probably missed the first transmission."""
+
+
+class TakeoverSlots(FailoverComponent):
+    """Fires TURN_CAME and SLOT_FREE for the clients that are next."""
+
+    def __init__(self, shared: FailoverDependencies, *, forwarding: EarlyForwarding) -> None:
+        super().__init__(shared)
+        self._forwarding = forwarding
+        self._scouts = max(1, self._settings.installs_at_once_max // _SLOTS_PER_SCOUT)
+        self._unclaimed = InstallQueue()
+        """Clients whose turn has come, but for whose claims there is no room yet."""
+        self._queue = InstallQueue()
+        """Clients in the state `queued`."""
+        self._ready: dict[ClientId, ClientContext] = {}
+        """Clients in the state `ready`, in the order of their installation."""
+        self._has_arrivals = False
+        """True if, at the last `fill`, further clients were waiting for their installation."""
+        self._redirecting: dict[ClientId, int] = {}
+        """Clients in `redirecting` that still hold a slot, and when each was redirected, oldest first."""
+        self._answer_ns = 0
+        """The latest client's response time. It rises when the clients or this gateway are under load."""
+        self._answered_redirect_ns = -1
+        """When that client's redirect was first sent."""
+
+        self._contexts.attach(self, "slots")
+
+    @property
+    def is_busy(self) -> bool:
+        """True while any client holds a slot, or waits in a queue."""
+        return bool(self._queue or self._unclaimed or self._ready or self._used)
+
+    @property
+    def room(self) -> int:
+        """How many more clients may be claimed now."""
+        return max(0, _CLAIMS_PER_SLOT * self._settings.installs_at_once_max - self._contexts.claimed)
+
+    @property
+    def room_for_many(self) -> int:
+        """`room`, or 0 while that is small, so that claims are sent in batches and not for each free slot."""
+        room = self.room
+        return room if room > self._settings.installs_at_once_max // 2 else 0
+
+    @property
+    def has_work(self) -> bool:
+        """True if `fill` or `claim_waiting` would do something now."""
+        can_fill = self._has_next or self._has_next_ready or self._forwarding.has_due
+        return can_fill or bool(self._unclaimed and self.room)
+
+    @property
+    def has_all_scouts(self) -> bool:
+        """True if enough other clients are being contacted for a newly installed one to wait in `ready`."""
+        return self._used > self._scouts
+
+    @property
+    def overdue_ns(self) -> int:
+        """How long a response may take under the present load."""
+        return 2 * self._answer_ns
+
+    def claim(self, context: ClientContext, now_ns: int) -> None:
+        """Claim a client whose turn has come (claims.py), now or as soon as there is room."""
+        if self.room:
+            self._contexts.fire(context, Event.TURN_CAME, now_ns=now_ns)
+        else:
+            self._line_up(self._unclaimed, context)
+
+    def claim_waiting(self, *, now_ns: int) -> None:
+        """Claim a batch of the clients that have been waiting for room."""
+        for _ in range(_BEGUN_AT_ONCE):
+            if not (self._unclaimed and self.room):
+                break
+            self._fire_first(self._unclaimed, Event.TURN_CAME, now_ns)
+
+    def fill(self, *, has_backlog: bool, now_ns: int) -> None:
+        """Start installing a batch of queued clients, or else contact ready ones, as far as slots are free.
+
+        Args:
+            has_backlog: the turn of further clients has come, and their takeovers have not begun.
+        """
+        self._forwarding.start_due()
+        self._has_arrivals = has_backlog or bool(self._unclaimed or self._queue)
+        for _ in range(_BEGUN_AT_ONCE):
+            if self._has_next_ready:
+                self._contexts.fire(next(iter(self._ready.values())), Event.SLOT_FREE, now_ns=now_ns)
+            elif self._has_next:
+                self._fire_first(self._queue, Event.SLOT_FREE, now_ns)
+            else:
+                break
+
+    def redirected(self, context: ClientContext, now_ns: int) -> None:
+        """Keep a client's slot while its redirect is in flight."""
+        self._redirecting[context.client] = now_ns
+
+    def transmitted(self, context: ClientContext) -> None:
+        """Free a client's slot after too many transmissions, or if a later client has answered."""
+        attempt = context.attempt
+        is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_redirect_ns
+        if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
+            self._free_slot(context)
+
+    def answered(self, context: ClientContext, now_ns: int) -> None:
+        """Take a client's response time as the current one."""
+        if now_ns - context.attempt.called_ns <= _ANSWERED_WITHIN_NS:
+            self._answer_ns = now_ns - context.attempt.called_ns
+            self._answered_redirect_ns = context.attempt.called_ns
+            self._free_stale_slots(sent_before_ns=now_ns - self.overdue_ns)
+
+    def _free_stale_slots(self, *, sent_before_ns: int) -> None:
+        """Free the slots of clients that are silent although later clients have answered.
+
+        Such a client is asleep, distant or behind a NAT, so its silence is no sign of overload here. Its
+        redirect is still retransmitted.
+        """
+        while self._redirecting:
+            client, called_ns = next(iter(self._redirecting.items()))
+            if called_ns >= sent_before_ns:
+                return
+            del self._redirecting[client]
+
+    @property
+    def _used(self) -> int:
+        """The number of slots in use."""
+        return self._contexts.counts[State.INSTALLING] + len(self._redirecting)
+
+    @property
+    def _has_next(self) -> bool:
+        """True if a client is queued and a slot is free."""
+        return bool(self._queue) and self._used < self._settings.installs_at_once_max
+
+    @property
+    def _has_next_ready(self) -> bool:
+        """True if a ready client is to be contacted now. Clients without traffic come first."""
+        if not self._ready or self._used >= self._settings.installs_at_once_max:
+            return False
+        if not self._has_arrivals and not self._contexts.counts[State.INSTALLING]:
+            return True
+        forwarding = self._forwarding
+        return len(self._redirecting) < self._scouts and forwarding.is_waiting and not forwarding.has_due
+
+    def _await_slot(self, context: ClientContext, _: int) -> None:
+        self._ready[context.client] = context
+
+    def _leave_ready_queue(self, context: ClientContext) -> None:
+        del self._ready[context.client]
+
+    def _line_up(self, queue: InstallQueue, context: ClientContext) -> None:
+        queue.add(context.client, activity=self._store.activity(context.client))
+
+    def _enqueue(self, context: ClientContext, _: int) -> None:
+        self._line_up(self._queue, context)
+
+    def _dequeue(self, context: ClientContext) -> None:
+        self._queue.discard(context.client)
+
+    def _leave_claim_queue(self, context: ClientContext) -> None:
+        self._unclaimed.discard(context.client)
+
+    def _free_slot(self, context: ClientContext) -> None:
+        self._redirecting.pop(context.client, None)
+
+    def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
+        client = queue.first()
+        assert client is not None
+        self._contexts.fire(self._contexts.open(client), event, now_ns=now_ns)
