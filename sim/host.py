@@ -428,6 +428,7 @@ class Host:
                 key=self.kernel.key_name(sa_id),
                 first=header.sequence_low,
                 last=header.sequence_low,
+                source=self.kernel.source_of(sa_id),
             )
         )
         self._world.send_to_client_or_gateway(
@@ -452,6 +453,7 @@ class Host:
                     key=self.kernel.key_name(sa.id),
                     first=sa.sent + 1,
                     last=last,
+                    source=self.kernel.source_of(sa.id),
                 )
             )
 

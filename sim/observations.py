@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.identifiers import IpAddress
+
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """Base of all observations."""
@@ -18,6 +20,8 @@ class EspSent(Observation, frozen=True):
     """Digest of the key, not the key."""
     first: int
     last: int
+    source: IpAddress | None = None
+    """The packets' outer source address."""
 
 
 class SentUnsealed(Observation, frozen=True):

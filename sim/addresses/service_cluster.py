@@ -253,9 +253,10 @@ class ServiceCluster(Cluster):
             return known
         if self.clock.now_ns < self._kept.get(address, 0):
             return known
-        # The known host is gone. The node queries again, and any host with the address answers.
+        # The known host is gone. The node queries again, and any running host with the address answers.
         for host in self.hosts.values():
-            if host.is_up and address in host.has and self.network.passes(node, host.name, Traffic.ESP):
+            is_running = host.is_up and not host.is_paused
+            if is_running and address in host.has and self.network.passes(node, host.name, Traffic.ESP):
                 self._led_to[node, address] = host
                 return host
         return known
