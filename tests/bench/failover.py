@@ -41,10 +41,11 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
         own_s = _own("race_gossipsa", clients, results)["outage_s"]
         for scenario, rival in _RIVALS.items():
             found = _run(scenario, clients, results)
+            row = _compared(own_s, rival, found["outage_s"])
             note = f"repeats {found['repeated']} numbers" if found["repeated"] else ""
             if found.get("unanswered"):
-                note += f"; {found['unanswered']} clients never came back"
-            row = _compared(own_s, rival, found["outage_s"])
+                # The outage then only measures how long the scenario waited.
+                row, note = (*row[:2], "-", "-"), f"{found['unanswered']} clients did not recover"
             table.add_row(f"{clients:,} real", "service address", *row, note)
     for clients in invented:
         for scenario, method in _METHODS.items():

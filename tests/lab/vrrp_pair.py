@@ -11,6 +11,7 @@ from tests.lab.waiting import wait_until
 
 ACTIVE, BACKUP = topology.GATEWAYS[:2]
 ADDRESS = ACTIVE.service(4)
+_RECEIVE_BUFFER_BYTES = 16 << 20
 _CONFIGURATION = """
 global_defs {{
     script_user root
@@ -40,6 +41,8 @@ def replace_in(file: Path, changes: dict[str, str]) -> None:
 
 def pair_charons(lab: Laboratory) -> None:
     """Let the two charons synchronise their SAs through the `ha` plugin. Call this before they start."""
+    # The plugin does not retransmit. With the default buffer, the backup misses one in seven of 500 clients.
+    Path("/proc/sys/net/core/rmem_default").write_text(str(_RECEIVE_BUFFER_BYTES))
     for own, other in ((ACTIVE, BACKUP), (BACKUP, ACTIVE)):
         changes = {
             "local = 127.0.0.2": f"local = {own.address}",
@@ -68,12 +71,16 @@ def start_keepalived(lab: Laboratory, *, has_paired_charons: bool) -> None:
 
 
 def _activation(lab: Laboratory, gateway: topology.Gateway) -> str:
-    """Activate the segment, move the inner route, and rekey: the new SAs count from zero."""
+    """Activate the segment, move the inner routes, and rekey: the new SAs count from zero."""
     charon = lab.gateways[gateway.name]
-    route = f"{ACTIVE.pool} via {gateway.inner_address} src {topology.SERVER_ADDRESS}"
+    routes = "".join(
+        f"ip -n {topology.SERVER} route replace {pool} via {gateway.inner_address} "
+        f"src {topology.SERVER_ADDRESS}\n"
+        for pool in (ACTIVE.pool, ACTIVE.large_pool)
+    )
     return (
         f"echo +1 > {shlex.quote(str(charon.run_directory))}/charon.ha\n"
-        f"ip -n {topology.SERVER} route replace {route}\n"
+        f"{routes}"
         f"STRONGSWAN_CONF={shlex.quote(str(charon.directory))}/strongswan.conf "
         f"swanctl --rekey --child {CHILD} --uri unix://{shlex.quote(str(charon.vici_path))}\n"
     )
