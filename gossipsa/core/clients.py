@@ -149,8 +149,9 @@ class Clients:
         self._parts.planned_moves.drain(draining=draining, now_ns=now_ns)
 
     def leave(self, *, now_ns: int) -> None:
-        """End this gateway's takeovers, because it is about to leave the mesh."""
+        """End this gateway's takeovers and begin no more reclaims, because it is about to leave the mesh."""
         self._parts.coordinator.leave(now_ns=now_ns)
+        self._parts.reclaim.leave()
 
     def drop_kept(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""

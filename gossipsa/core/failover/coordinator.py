@@ -439,4 +439,8 @@ class Coordinator(FailoverComponent):
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
+            assert attempt.redirect is not None
+            # The transmissions so far went to the old address, and must not count.
+            # mark: redirect-restarted-at-new-address
+            attempt.redirect.begin_again()
             self.takeovers.call_now(spis, now_ns=now_ns)

@@ -52,6 +52,7 @@ class Reclaim(FailoverComponent):
         self._ceilings = ceilings
         self._due: dict[ClientId, ClientContext] = {}
         """Clients whose reclaim is due and waiting for a free slot."""
+        self._is_leaving = False
         self._deadlines.on(Due.CALL_BACK, lambda context, _: self._reclaim_now(context))
         self._contexts.attach(self, "reclaims")
 
@@ -130,6 +131,11 @@ class Reclaim(FailoverComponent):
             # A reclaim is already in progress, or follows if the target does not take the client.
             handover.meet(rival)
 
+    def leave(self) -> None:
+        """Begin no more reclaims. The IKE daemon would skip message IDs that nobody is left to fill."""
+        self._is_leaving = True
+        self._due.clear()
+
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         return now_ns if self._due and self.has_room else None
 
@@ -172,6 +178,9 @@ class Reclaim(FailoverComponent):
 
     def _reclaim_now(self, context: ClientContext) -> None:
         self._deadlines.cancel(Due.CALL_BACK, context)
+        # mark: leaving-starts-no-reclaim
+        if self._is_leaving:
+            return
         self._due[context.client] = context
 
     def _is_here(self, context: ClientContext, call: ForeignRedirect) -> bool:

@@ -87,6 +87,9 @@ class TakeoverRetries(FailoverComponent):
             # exponential backoff.
             held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
+        # mark: outdated-redirect-retried
+        if context.cause is Event.REMOVED and self.is_outdated(context):
+            wait_ns = 0
         self._contexts.wait(context, until_ns=min(now_ns + wait_ns, held_until_ns))
         self._contexts.listen(context, record.state.ike_sa.spis)
         if context.cause is Event.UNFIT:
@@ -101,6 +104,16 @@ class TakeoverRetries(FailoverComponent):
         if not self.leave_to_owner(context, now_ns):
             detail = attempt.failure or _refusal_of(attempt)
             self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
+
+    def is_outdated(self, context: ClientContext) -> bool:
+        """True if the copy has another IKE_SA by now than the takeover installed, so no response can come.
+
+        An owner behind a partition may have rekeyed the client, and replicates that when the partition ends.
+        """
+        used, newest = context.attempt.record, self._store.peek(context.client)
+        if used is None or newest is None or newest.version == used.version:
+            return False
+        return newest.unpack().state.ike_sa.spis != used.state.ike_sa.spis
 
     def retry(self, context: ClientContext, now_ns: int) -> None:
         """Start a held or yielded client's takeover again, unless its owner is alive."""

@@ -304,6 +304,9 @@ class Takeovers(FailoverComponent):
             attempt.with_address
         )
         sending = None if has_lost_address else redirect.next_sending()
+        # mark: outdated-redirect-ended
+        if self._retries.is_outdated(context):
+            sending = None
         # A switchover gives up early, because the owner can go on serving the client.
         is_exhausted = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
         if sending is None or is_exhausted:
