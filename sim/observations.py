@@ -20,7 +20,7 @@ class EspSent(Observation, frozen=True):
     """Digest of the key, not the key."""
     first: int
     last: int
-    source: IpAddress | None = None
+    source: IpAddress
     """The packets' outer source address."""
 
 

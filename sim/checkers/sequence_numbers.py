@@ -93,8 +93,7 @@ class NoSendingBeforeAnswer(Checker):
         elif isinstance(observation, EspSent):
             client = self.cluster.clients[observation.client]
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
-            source = observation.source or client.gateway
-            if self.cluster.hosts[observation.gateway].may_forward_early(source):
+            if self.cluster.hosts[observation.gateway].may_forward_early(observation.source):
                 known.add(observation.gateway)
             if observation.gateway not in known:
                 raise self.violated(f"{observation.gateway} sent ESP to {observation.client} too early")

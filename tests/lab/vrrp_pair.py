@@ -39,10 +39,8 @@ def replace_in(file: Path, changes: dict[str, str]) -> None:
     file.write_text(text)
 
 
-def pair_charons(lab: Laboratory) -> None:
-    """Let the two charons synchronise their SAs through the `ha` plugin. Call this before they start."""
-    # The plugin does not retransmit. With the default buffer, the backup misses one in seven of 500 clients.
-    Path("/proc/sys/net/core/rmem_default").write_text(str(_RECEIVE_BUFFER_BYTES))
+def start_paired_charons(lab: Laboratory) -> None:
+    """Start the gateways, with a and b synchronising their SAs through the `ha` plugin."""
     for own, other in ((ACTIVE, BACKUP), (BACKUP, ACTIVE)):
         changes = {
             "local = 127.0.0.2": f"local = {own.address}",
@@ -52,6 +50,15 @@ def pair_charons(lab: Laboratory) -> None:
             "resync = yes": "resync = no",
         }
         replace_in(lab.gateways[own.name].directory / "strongswan.conf", changes)
+    # The plugin does not retransmit. With the default buffer, the backup misses one in seven of 500 clients.
+    # The setting applies to the whole kernel, so restore it once the plugin has opened its socket.
+    setting = Path("/proc/sys/net/core/rmem_default")
+    before = setting.read_text()
+    setting.write_text(str(_RECEIVE_BUFFER_BYTES))
+    try:
+        lab.start_gateways()
+    finally:
+        setting.write_text(before)
 
 
 def start_keepalived(lab: Laboratory, *, has_paired_charons: bool) -> None:

@@ -132,7 +132,11 @@ class Reclaim(FailoverComponent):
             handover.meet(rival)
 
     def leave(self) -> None:
-        """Begin no more reclaims. The IKE daemon would skip message IDs that nobody is left to fill."""
+        """Stop starting reclaims, because gossipsa is about to exit.
+
+        A reclaim makes the IKE daemon skip message IDs. If gossipsa exits before it has sent requests with
+        those IDs, the client ignores the IKE daemon's later requests.
+        """
         self._is_leaving = True
         self._due.clear()
 

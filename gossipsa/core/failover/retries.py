@@ -106,7 +106,7 @@ class TakeoverRetries(FailoverComponent):
             self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
 
     def is_outdated(self, context: ClientContext) -> bool:
-        """True if the copy has another IKE_SA by now than the takeover installed, so no response can come.
+        """True if the stored copy shows that a rekey has replaced the IKE_SA that the takeover uses.
 
         An owner behind a partition may have rekeyed the client, and replicates that when the partition ends.
         """

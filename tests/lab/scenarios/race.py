@@ -41,8 +41,7 @@ def race_gossipsa(results: Path) -> dict[str, Any]:
 def race_ha_pair(results: Path) -> dict[str, Any]:
     """The same with keepalived and strongSwan's `ha` plugin in place of gossipsa."""
     with _laboratory(results, _clients(1), _BEHIND_NAT) as lab:
-        vrrp_pair.pair_charons(lab)
-        lab.start_gateways()
+        vrrp_pair.start_paired_charons(lab)
         vrrp_pair.start_keepalived(lab, has_paired_charons=True)
         lab.connect_clients()
         # VRRP and the plugin's messages are not encrypted.
