@@ -7,6 +7,7 @@ address. Faults can keep a stale neighbour entry or route, or make it flap.
 
 from __future__ import annotations
 
+from collections import deque
 from functools import partial
 from ipaddress import IPv4Network
 from typing import Any
@@ -58,6 +59,7 @@ class ServiceHost(Host):
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
         self._wanted: dict[IpAddress, AddressEffect] = {}
+        self._queued: dict[IpAddress, deque[AddressEffect]] = {}
         self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
         self._reached: set[IpAddress] = set()
         """The addresses at which a client's packet has arrived since the host last took them."""
@@ -87,6 +89,7 @@ class ServiceHost(Host):
         super().start_process()
         if self.process is not None and self.process is not before:
             self._wanted.clear()
+            self._queued.clear()
             self._awaited.clear()
             addresses, counters = tuple(self.has), tuple(self.has.values())
             self.process.feed(
@@ -108,7 +111,8 @@ class ServiceHost(Host):
         )
         at_ns = max(self.clock.now_ns, self._free_at_ns.get(address, 0)) + step_ns
         self._free_at_ns[address] = at_ns
-        self.clock.at(at_ns, partial(self._change, effect, process))
+        self._queued.setdefault(address, deque()).append(effect)
+        self.clock.at(at_ns, partial(self._change, address, process))
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         # A kernel sends nothing from an address that it does not have.
@@ -120,12 +124,13 @@ class ServiceHost(Host):
         if not self._lan.has_left_unnoticed(daemon_session.name, self):
             super().client_dismissed(daemon_session)
 
-    def _change(self, effect: AddressEffect, process: Process) -> None:
-        address = effect.address
+    def _change(self, address: IpAddress, process: Process) -> None:
+        """Carry out the oldest effect on an address. Like the daemon, keep their order across a stall."""
         if not process.is_running:
             if process.is_alive:
-                self.clock.after(_PAUSED_NS, partial(self._change, effect, process))
+                self.clock.after(_PAUSED_NS, partial(self._change, address, process))
             return
+        effect = self._queued[address].popleft()
         if not isinstance(effect, TakeAddress):
             self.has.pop(address, None)
             self._left_ns[address] = self.clock.now_ns

@@ -87,6 +87,9 @@ class RecordsSurvive(Checker):
                 continue
             if any(entry.role == "owner" for entry in holders.values()):
                 safe.owned_ns = self.now_ns
+            elif self._has_moved_unseen(safe, holders):
+                del self._safe[client]
+                continue
             living = [name for name, boot in safe.holders.items() if boots.get(name) == boot]
             for name in living:
                 is_kept = name in holders and holders[name].client == safe.client
@@ -148,6 +151,13 @@ class RecordsSurvive(Checker):
             kept = {name: boots[name] for name in present if _version(holders[name]) >= known.version}
             if len(kept) >= self.cluster.settings.replication.replicas:
                 known.holders = kept | {owner: boots[owner]}
+
+    def _has_moved_unseen(self, safe: _Safe, holders: dict[str, ClientStatus]) -> bool:
+        """Return whether a copy is from a later owner, which died before a sample could see it."""
+        return any(
+            entry.client == safe.client and _version(entry)[:2] > safe.version[:2]
+            for entry in holders.values()
+        )
 
     def _has_stale_session(self, name: str) -> bool:
         client = self.cluster.clients[name]
