@@ -21,7 +21,7 @@ from gossipsa.core.model.inputs import (
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
-from gossipsa.ipsec.security_association import ChildSa, ClientState
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 
 __all__ = [
     "ActivateIkeSa",
@@ -59,6 +59,12 @@ class ActivateIkeSa(msgspec.Struct, frozen=True, kw_only=True):
     client: ClientId
     message_id_initiator: int
     """The message ID of the gateway's next request."""
+    ike_sa: IkeSpis | None = None
+    """The IKE_SA that the message ID belongs to. None for the client's current one."""
+
+    def is_outdated(self, current: IkeSpis) -> bool:
+        """Tell whether a rekey has replaced that IKE_SA. Its successor has its own message IDs."""
+        return self.ike_sa not in (None, current)
 
 
 Answer = IkeDaemonError | None

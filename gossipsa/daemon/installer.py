@@ -254,7 +254,7 @@ class Installer:
         self._chores = ParkingLot()
         self._moved_s = -math.inf
         """When a batch of clients was last installed or activated."""
-        self._to_adopt: dict[ClientId, ClientState] | None = None
+        self._to_adopt: AdoptClients | None = None
         self._has_unused_routes = False
         self._to_keep: KeepAddresses | None = None
         self._to_check: deque[CheckClients] = deque()
@@ -297,7 +297,7 @@ class Installer:
                 self._has_unused_routes = True
             case AdoptClients():
                 # Merge: one arrives at startup, and another for each set of records that is recovered late.
-                self._to_adopt = (self._to_adopt or {}) | dict(chore.clients)
+                self._to_adopt = chore if self._to_adopt is None else self._to_adopt.merged_with(chore)
         self._chores.unpark_all()
 
     def follow(self, client: ClientId, state: ClientState) -> None:
@@ -433,8 +433,8 @@ class Installer:
                 await self._chores.park()
             with trio.move_on_after(self._adoption_wait_s):
                 await self._ike_daemon_seen.wait()
-            clients, self._to_adopt = tuple(self._to_adopt.items()), None
-            for answer in await self._keeper.adopt(AdoptClients(clients=clients)):
+            chore, self._to_adopt = self._to_adopt, None
+            for answer in await self._keeper.adopt(chore):
                 await self._answer(answer)
             self._changed.unpark_all()
             self._clients.abandoned.note_adoption()

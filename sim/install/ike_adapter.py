@@ -62,7 +62,7 @@ class SimulatedIkeAdapter:
         for activation in clients:
             known = self._find(activation.client)
             answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
-            if known is not None:
+            if known and (known.session.is_passive or not activation.is_outdated(known.state.ike_sa.spis)):
                 known.session.activate(activation.message_id_initiator)
                 known.told = known.state
         return tuple(answers)

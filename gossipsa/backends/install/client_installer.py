@@ -115,6 +115,7 @@ class ClientInstaller:
             if effect.is_beside and effect.client not in reasons:
                 # Another connection of the same peer is served here, so sharing its addresses is fine.
                 self._backends.serve(effect.client, effect.state)
+                self._backends.note_moved([effect.client])
         traffic, unblockable = blocks_of(without(states, reasons))
         reasons |= unblockable
         reasons |= self._backends.in_use(traffic)
@@ -273,7 +274,9 @@ class ClientInstaller:
         batch = [effect for effect in batch if effect.client not in self.kernel_only]
         activations = {
             effect.client: IkeActivation(
-                client=effect.client, message_id_initiator=effect.message_id_initiator
+                client=effect.client,
+                message_id_initiator=effect.message_id_initiator,
+                ike_sa=effect.state.ike_sa.spis,
             )
             for effect in batch
         }

@@ -153,7 +153,9 @@ class ClientKeeper:
             )
             return (ClientsAdopted(clients=(), absent=tuple(states), counters=()),)
         # A blocked client may never have answered, so only those with traffic are adopted from the kernel.
-        in_kernel = self._installer.kernel_only.adopt(without(states, (*held, *blocked)), sas)
+        # Their import needs the keys.
+        importable = without(states, (*held, *blocked, *effect.without_keys))
+        in_kernel = self._installer.kernel_only.adopt(importable, sas)
         clients, here = tuple(states), frozenset((*held, *in_kernel)).difference(unfinished)
         answers = []
         # An SA that could not be deleted must stay blocked, even if an adopted client shares the block.

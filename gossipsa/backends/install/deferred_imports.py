@@ -163,17 +163,15 @@ class DeferredImports:
         await self._backends.unblock_inbound(clients)
 
     async def _abandon(self, states: States) -> None:
-        """Delete what a failed import has installed, and remember the packets that its SAs received."""
+        """Delete what a failed import has installed.
+
+        The saved replay windows stay as they are. The new SAs started with empty ones, and the inbound block
+        has dropped whatever they received.
+        """
         if not states:
             return
         backends = self._backends
         ids = {client: sa_ids(state) for client, state in states.items()}
-        with suppress(KernelError):
-            sas = await backends.kernel_sas_of([sa_id for each in ids.values() for sa_id in each])
-            for saved in (self._clients[client].saved or {} for client in states):
-                saved.update(
-                    {i: sas[i] for i, sa in saved.items() if i in sas and sas[i].received > sa.received}
-                )
         with self._installer.abandoned.rolling_back(states):
             await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
             await backends.forget(states)

@@ -221,6 +221,11 @@ class Charon:
         answers: list[Answer] = []
         async with self._follower.changing:
             states = [self._table.state(each.client) for each in clients]
+            rekeyed = {
+                each.client
+                for each, state in zip(clients, states, strict=True)
+                if state and each.client not in self._passive and each.is_outdated(state.ike_sa.spis)
+            }
             activations = [
                 Activation(
                     sa=state.ike_sa,
@@ -228,7 +233,7 @@ class Charon:
                     is_passive=each.client in self._passive,
                 )
                 for each, state in zip(clients, states, strict=True)
-                if state is not None
+                if state is not None and each.client not in rekeyed
             ]
             failed = await self._activate(activations, {each.client for each in clients})
             for each, state in zip(clients, states, strict=True):
@@ -236,7 +241,7 @@ class Charon:
                     answers.append(CharonRefusedError("the client was not imported into charon"))
                     continue
                 answers.append(failed.get(state.ike_sa.spis))
-                if answers[-1] is None:
+                if answers[-1] is None and each.client not in rekeyed:
                     self._passive.discard(each.client)
                     self._sent.discard(each.client)
                     self._follower.take(message_id_message(state.ike_sa, each.message_id_initiator))

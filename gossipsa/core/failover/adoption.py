@@ -359,7 +359,8 @@ class Adoption(FailoverComponent):
             return
         # Send one request for all clients, because the IKE daemon queries any client that we do not name.
         clients, self._unasked, self._has_asked = tuple(self._unasked), [], True
-        self._outbox.do(AdoptClients(clients=clients))
+        without_keys = tuple(client for client, record in self._unsettled.items() if record.is_brought)
+        self._outbox.do(AdoptClients(clients=clients, without_keys=without_keys))
 
     def _with_local_address(self, record: ClientRecord) -> ClientRecord:
         """A gateway that took a client from us knows only our public address. Our SAs have the local one."""

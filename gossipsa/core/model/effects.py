@@ -188,6 +188,15 @@ class AdoptClients(Effect, frozen=True):
     """
 
     clients: tuple[tuple[ClientId, ClientState], ...]
+    without_keys: tuple[ClientId, ...] = ()
+    """The clients whose record is from a ticket, and so has placeholders for the CHILD_SA keys."""
+
+    def merged_with(self, later: AdoptClients) -> AdoptClients:
+        """Return one request for the clients of both."""
+        return AdoptClients(
+            clients=tuple(dict((*self.clients, *later.clients)).items()),
+            without_keys=(*self.without_keys, *later.without_keys),
+        )
 
 
 class CheckClients(Effect, frozen=True):

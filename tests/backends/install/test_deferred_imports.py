@@ -17,7 +17,7 @@ from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, own_reqid
 from gossipsa.backends.kernel.prefix import Prefix
-from gossipsa.core.model.effects import KeepAddresses, StartForwarding
+from gossipsa.core.model.effects import AdoptClients, KeepAddresses, StartForwarding
 from gossipsa.core.model.inputs import (
     ClientActivated,
     ClientImported,
@@ -218,3 +218,12 @@ async def test_daemon_imports_clients_in_the_background(autojump_clock: trio.abc
         nursery.cancel_scope.cancel()
 
     assert {answer.client for answer in answers if isinstance(answer, ClientImported)} == set(clients)
+
+
+def test_merged_adoptions_remember_which_records_have_no_keys() -> None:
+    first, second = map(Bench().client, (1, 2))
+    early = AdoptClients(clients=(first,), without_keys=(first[0],))
+
+    merged = early.merged_with(AdoptClients(clients=(second,)))
+
+    assert merged == AdoptClients(clients=(first, second), without_keys=(first[0],))

@@ -279,6 +279,13 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
         assert list(follower.states) == [name]
 
+        # A message ID for the old IKE_SA must not reach the new one, or the client would ignore this rekey.
+        outdated = ActivateIkeSa(client=name, message_id_initiator=9, ike_sa=state.ike_sa.spis)
+        assert await follower.charon.activate_clients([outdated]) == (None,)
+        before = follower.state.children
+        await follower.charon.rekey_child(name, before[0])
+        await follower.until(lambda: follower.state.children[-1] != before[-1])
+
 
 async def test_a_client_that_is_ahead_of_its_record_is_heard_once_its_request_is_expected(
     gateway: RealCharon, client: RealCharon
