@@ -30,6 +30,7 @@ _SLOW = (
     *("releases/test_embedding.py", "releases/test_going_back.py", "releases/test_mixed_cores.py"),
     *("releases/test_processes.py", "sim/mesh/", "sim/test_busy_standbys.py", "sim/test_mutations.py"),
     *("sim/test_scenarios.py", "sim/test_many_clients.py", "sim/test_large_mesh.py"),
+    "sim/test_unmarked_schedules.py",
     *("core/swim/test_mesh.py", "core/swim/test_slow_nodes.py", "core/failover/test_many_clients.py"),
     *("core/failover/test_late_answers.py", "core/failover/test_install_queue.py"),
 )

@@ -69,6 +69,8 @@ def route_message(
             parts.handovers.hear_answers(sender, parts.adoption.by_present_ids(message), now_ns=now_ns)
         case takeover.TellOfCalls():
             parts.adoption.hear_of_calls(sender)
+            # mark: ticket-holders-reclaimed
+            parts.reclaim.hear_of_ticket_calls(sender, parts.tickets.holders(), now_ns=now_ns)
         case takeover.HoldAddresses():
             parts.address_book.hear(sender.gateway, message)
         case takeover.CloseWindows():

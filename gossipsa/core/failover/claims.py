@@ -74,7 +74,9 @@ class Claims(FailoverComponent):
         longest_ns = 0
         for name in attempt.asked:
             self._notices.claim(name, claim, owner=attempt.owner)
-            longest_ns = max(longest_ns, self._peers.round_trip_ns(name), self._answer_ns.get(name, 0))
+            # A round trip that was measured across a stall can be seconds long.
+            round_trip_ns = min(self._peers.round_trip_ns(name), _ANSWER_MAX_NS)
+            longest_ns = max(longest_ns, round_trip_ns, self._answer_ns.get(name, 0))
         attempt.claim_sent(now_ns)
         self._contexts.wait(context, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
@@ -175,10 +177,10 @@ class Claims(FailoverComponent):
             self._contexts.fire(context, Event.RIVAL_ENDED, now_ns=now_ns)
 
     def _repeat_releases(self, sender: GatewayInstance, message: Claim) -> None:
-        """Repeat to the other replicas that this gateway has released the claimed clients.
+        """Repeat that this gateway has released the claimed clients, to every gateway that the claimant asks.
 
         The claimant knows of the release. A replica that missed it would refuse the claim, because the owner
-        is alive.
+        is alive. This gateway no longer knows which gateways have copies.
         """
         released = tuple(
             RecordVersion(client=claim.client, epoch=claim.epoch, sequence=0)
@@ -186,9 +188,9 @@ class Claims(FailoverComponent):
             if self._replicator.is_released(claim.client)
         )
         # mark: refusing-replica-told-of-release
-        for holder in self._replicator.holders() if released else ():
-            if holder != sender:
-                self._outbox.send(holder.gateway, ReleaseRecords(versions=released))
+        for name in self._peers.live() if released else ():
+            if name not in (sender.gateway, self._me.gateway):
+                self._outbox.send(name, ReleaseRecords(versions=released))
 
     def _judge(
         self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int

@@ -172,8 +172,10 @@ class Connections(FailoverComponent):
         for old in predecessors:
             if old.owner == record.owner:
                 # One IKE daemon has both connections, and handles duplicates itself.
-                continue
-            if self._has_living_owner(old):
+                if self._is_found_again(old, record):
+                    # mark: copy-of-found-client-dropped
+                    self._drop_replaced(old, record, now_ns)
+            elif self._has_living_owner(old):
                 if known is None:
                     # mark: older-connection-claimed
                     self._announce_replacement(old, record)
@@ -253,6 +255,11 @@ class Connections(FailoverComponent):
             # this copy to adopt the client when gossipsa returns there.
             return False
         return not self._had_several(old)
+
+    def _is_found_again(self, old: ClientRecord, new: ClientRecord) -> bool:
+        """True if the owner has restarted, and has rebuilt `old` with its keys under a new client ID."""
+        is_rebuilt = old.state.shares_ike_sa(new.state) and not new.state.is_bare
+        return is_rebuilt and old.epoch.boot != new.epoch.boot and self._has_living_owner(new)
 
     def _had_several(self, record: ClientRecord) -> bool:
         """True if the record's owner had other connections of the same peer.

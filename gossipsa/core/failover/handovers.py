@@ -81,6 +81,10 @@ class Handovers(FailoverComponent):
         context = self._contexts.ours(client)
         if context is None or context.state is not State.OURS:
             return False
+        # mark: client-without-keys-stays
+        if context.record.state.is_bare and context.record.found_ike_sa == context.ike_sa.spis:
+            # The client was found without a record. Until its rekey, the target would get no CHILD_SAs.
+            return False
         stayed_ns = context.whereabouts.stayed_ns
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 

@@ -98,6 +98,16 @@ class Reclaim(FailoverComponent):
         if context.is_ours and self._uses_service_address(context):
             self._reclaim_now(context)
 
+    def hear_of_ticket_calls(self, by: GatewayInstance, holders: Sequence[ClientId], *, now_ns: int) -> None:
+        """Schedule reclaims of the clients with tickets. A gateway needs no copy to redirect those."""
+        self._backlog.begin(partial(self._reclaim_unless_contested, by), holders, now_ns=now_ns)
+
+    def _reclaim_unless_contested(self, by: GatewayInstance, client: ClientId, now_ns: int) -> None:
+        context = self._contexts.ours(client)
+        # A contest shows that the other gateway still serves the client, and must not be ended.
+        if context is not None and not context.is_contested:
+            self.left_to_us(client, by, now_ns=now_ns)
+
     def taker_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """End the redirects of a gateway that failed, left or restarted, and will never report them."""
         for context in self._contexts:

@@ -354,8 +354,8 @@ class Takeovers(FailoverComponent):
         if context.cause is Event.OWNER_ALIVE:
             self._notices.leave_called_to(context, attempt.owner)
             # mark: client-returned-to-restarted-owner
-            if attempt.told and (record := self._store.get(context.client)) is not None:
-                # A restarted owner did not get this record if it asked for it during the redirect.
+            if attempt.epoch != attempt.base and (record := self._store.get(context.client)) is not None:
+                # A restarted owner did not get this record if it asked for it after the claim.
                 self._notices.remind_restarted_owner(record)
 
     # Inputs during a takeover

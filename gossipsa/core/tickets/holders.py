@@ -65,6 +65,10 @@ class TicketHolders:
         self._repeated = 0
         self._due_ns: int | None = None
 
+    def clients(self) -> tuple[ClientId, ...]:
+        """The clients that have fetched a ticket, including some that have left since."""
+        return tuple(self._holders)
+
     def fetched(
         self,
         client: ClientId,

@@ -45,7 +45,7 @@ from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
 from gossipsa.core.tickets.holders import TicketHolders
 from gossipsa.core.timers import earliest
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import Endpoint, GatewayInstance, GatewayName, Secret
+from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
 from gossipsa.wire.codec import encode
 from gossipsa.wire.keyring import Keyring
@@ -141,6 +141,10 @@ class TicketOffice:
         self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
         if _may_be_rekeyed(context) and self._holders.take_rekey(client, now_ns=now_ns):
             self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
+
+    def holders(self) -> tuple[ClientId, ...]:
+        """See `TicketHolders.clients`."""
+        return self._holders.clients()
 
     def hear_key(self, sender: GatewayName, message: GiveTicketKey, *, now_ns: int) -> None:
         """Store a ticket key that we requested."""

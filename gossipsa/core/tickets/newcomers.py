@@ -196,8 +196,12 @@ class Newcomers(FailoverComponent):
         self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
 
     def _compare(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
-        """Start conflict resolution if we also serve the announced client, under another ID."""
+        """Start conflict resolution if we also serve the announced client, under any ID."""
         index, other = self._replicator.index, found.version.client
+        if other in self._replicator:
+            # The sender adopted the client from an old ticket. Under one ID, the epochs can be compared.
+            # mark: adopter-told-of-owner
+            self._announcer.tell(sender.gateway, other)
         same = index.with_ike_sa(found.ike_sa)
         for client in dict.fromkeys((*(() if same is None else (same,)), *index.with_any_key(found.peer))):
             context = self._contexts.ours(client)

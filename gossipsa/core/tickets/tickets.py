@@ -92,6 +92,10 @@ class Tickets:
         if key is not None:
             self._outbox.send(sender.gateway, GiveTicketKey(key=key, lifetime_s=KEY_LIFE_NS // _S))
 
+    def holders(self) -> tuple[ClientId, ...]:
+        """The clients that may have a ticket from us."""
+        return self._office.holders()
+
     def gateway_alive(self, name: GatewayName) -> None:
         self._brought.gateway_alive(name)
 

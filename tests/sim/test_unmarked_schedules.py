@@ -1,0 +1,82 @@
+"""Regression schedules whose fix has no mark, because it is outside the core or added no statement."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.schedule import parse_schedule
+from sim.standard import run_schedule
+
+RUNS = {
+    "failed import keeps the replay window": (
+        23000679,
+        "g3 c2; 0 service lan; 0 steps 3000 +8736; 0 defer 100; 4104 interrupt any import 6 fail +80; "
+        "5202 waver g2 700 +3535; 5580 drain g2 +1550; 8925 replay c2",
+    ),
+    "placeholder keys are not imported": (
+        25000032,
+        "g3 c4; 0 tickets 0; 0 replay c3; 0 steps 500 +10736; 0 defer 4000; 402 weather loss=8 double=15 "
+        "late_ms=2000 corrupt=5 +2373; 616 interrupt any import 7 kill +1071; 1428 reconnect c1 g1; 1744 "
+        "replay c3; 2665 interrupt any install 3 crash +2763; 3794 drain g1 +5949; 4406 reconnect c4 g2; "
+        "5080 interrupt any remove 1 fail +1691; 5683 interrupt any activate 4 fail +2761; 8339 charon g1"
+        " +3183; 10225 drain g2 +4679; 11442 oneway g3,g2 c3,c4,g3,g2 ike +2673",
+    ),
+    "message ID of a rekeyed IKE_SA is ignored": (
+        23000176,
+        "g4 c4; 0 service lan; 0 jump g4 2500; 3103 drain g4 +1589; 5147 leave g3 +2847; 6519 weather "
+        "loss=1 double=5 late=30 late_ms=500 corrupt=1 +4508; 7782 waver g4 700 +5349; 8624 divide "
+        "g1,g4,c1,c3|g2,g3,c2,c4 +1342; 9424 return 6000; 11208 leave g4 +4871; 13072 rekey c4 ike",
+    ),
+    "second connection of a site is imported": (
+        24000017,
+        "g3 c3; 0 jump g2 2500; 0 defer 1000; 446 stall g1 +430; 790 crash g1 +656",
+    ),
+    "release reaches a former replica": (
+        24000714,
+        "g3 c4; 0 kill g2 +4297; 157 interrupt any remove 1 stall +1019; 3069 reconnect c4 g2; 4021 "
+        "interrupt any activate 1 charon +714; 5066 refuse g1 numbers ESRCH 2; 6813 stall g3 +2854; 7582 "
+        "cutoff g2 mesh,stream +6540",
+    ),
+    "claim does not wait for a stalled round trip": (
+        23000585,
+        "g3 c9; 0 service lan; 0 defer 1000; 335 crash g1 +4939; 4434 interrupt any import 2 stall +3275;"
+        " 8327 return 1000; 8336 pause g3 +3982; 11244 cutoff g1 mesh,stream +2086; 12543 leave g1 +5616",
+    ),
+    "queued copy goes back to its restarted owner": (
+        23000383,
+        "g5 c15; 0 service lan; 0 refuse g1 numbers ENOMEM 2; 0 steps 3000 +8658; 0 forward 1; 464 "
+        "interrupt any restore 1 crash +145; 1016 interrupt any remove 1 kill +3233; 1710 interrupt any "
+        "restore 6 crash +2270; 2204 drift g3 20000; 2776 roam c3; 3839 cutoff g4 all +2089; 6204 leave "
+        "g1 +4055; 7875 leave g3 +5565; 8321 linger g5 +5314; 8332 stall g5 +4192; 8833 linger g3 +5634; "
+        "9367 weather loss=8 double=5 late_ms=2000 corrupt=1 +7661; 9675 crash g4 +3013; 11173 crash g4 "
+        "+4951",
+    ),
+    "address changes keep their order in a stall": (
+        23000300,
+        "g3 c3; 0 service lan; 0 weather loss=8 double=15 late=10 late_ms=2000 corrupt=1 +5067; 0 steps "
+        "50 +9453; 0 defer 4000; 0 forward 64; 267 deny g2 +6832; 381 interrupt any import 9 stall +3810;"
+        " 570 stall g1 +665; 823 interrupt any install 3 stall +2462; 1555 reconnect c1 g1; 1555 return "
+        "6000; 2717 interrupt any renumber 3 charon +776; 3201 charon g2 +1563; 5556 interrupt any "
+        "install 3 stall +3103; 8083 kill g2 +4809; 8580 deny g3 +2954; 9545 pause g3 +2557; 9636 return "
+        "1000; 10562 leave g2 +4488; 11364 burst c2 18964",
+    ),
+    "owner that dies between two samples counts": (
+        23000578,
+        "g4 c5; 0 service lan; 0 roam c2; 0 defer 100; 0 forward 64; 958 pause g3 +1004; 964 drain g2 "
+        "+950; 1427 interrupt any import 8 crash +3502; 9363 crash g4 +568",
+    ),
+    "found client has one owner after a drain": (
+        1723,
+        "g4 c2; 0 slow g2 10 +4640; 1085 drain g3 +4165; 4004 burst c2 2927872; 4352 burst c2 29335; 4551"
+        " crash g2 +7853; 4806 kill g1 +4915; 5123 kill g2 +1250; 7483 weather double=15 late_ms=2000 "
+        "corrupt=5 +8018; 8494 suspend g1 +3402; 9542 rekey c2 esp; 9633 divide g1,g3,g4,c2|g2,c1 +3047; "
+        "9997 leave g3 +4839; 10664 drain g4 +609",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", RUNS)
+def test_schedule_breaks_no_promise(name: str) -> None:
+    seed, schedule = RUNS[name]
+    outcome = run_schedule(parse_schedule(schedule), seed)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
