@@ -153,7 +153,7 @@ class ClientKeeper:
             )
             return (ClientsAdopted(clients=(), absent=tuple(states), counters=()),)
         # A blocked client may never have answered, so only those with traffic are adopted from the kernel.
-        # Their import needs the keys.
+        # A record from a ticket is not enough: the import would install its placeholder keys.
         importable = without(states, (*held, *blocked, *effect.without_keys))
         in_kernel = self._installer.kernel_only.adopt(importable, sas)
         clients, here = tuple(states), frozenset((*held, *in_kernel)).difference(unfinished)

@@ -82,16 +82,16 @@ class Handovers(FailoverComponent):
         if context is None or context.state is not State.OURS:
             return False
         # mark: client-without-keys-stays
-        if context.record.state.is_bare and context.record.found_ike_sa == context.ike_sa.spis:
-            # The client was found without a record. Until its rekey, the target would get no CHILD_SAs.
+        if context.record.awaits_keys:
+            # The target would get no CHILD_SAs.
             return False
         stayed_ns = context.whereabouts.stayed_ns
         return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
-        """Queue a switchover unless one is in progress. False if the client is not served here yet."""
+        """Queue a switchover unless one is in progress. False if the client cannot be moved yet."""
         context = self._contexts.open(client)
-        if context.state is State.OURS:
+        if context.state is State.OURS and not context.record.awaits_keys:
             self._chosen[client] = context
             self._contexts.begin_move(context, ClientHandover(target), Event.MOVE_WANTED, now_ns=now_ns)
         return context.in_move is not None

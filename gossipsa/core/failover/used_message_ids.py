@@ -278,8 +278,7 @@ class UsedMessageIds(FailoverComponent):
 
 def _lost_max(context: ClientContext) -> int:
     """How many requests before the first known message ID the client may have missed."""
-    record = context.record
-    if record.state.is_bare and record.found_ike_sa == context.ike_sa.spis:
+    if context.record.awaits_keys:
         # Until a found client answers its rekey, we cannot know what the previous instance skipped.
         return LEFT_OUT_MAX
     # The previous instance may have died before replicating the IDs that it skipped.

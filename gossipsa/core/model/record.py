@@ -164,6 +164,11 @@ class ClientRecord(Value, frozen=True):
         return self.sequence == BROUGHT
 
     @property
+    def awaits_keys(self) -> bool:
+        """True if the client was found without a record, and no rekey has revealed its CHILD_SAs yet."""
+        return self.state.is_bare and self.found_ike_sa == self.state.ike_sa.spis
+
+    @property
     def virtual_addresses(self) -> tuple[IpAddress, ...]:
         return self.state.ike_sa.virtual_addresses
 
