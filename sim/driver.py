@@ -82,6 +82,7 @@ class Driver:
         self._installer = self.installer_class(backends, report=self._report, data_paths=paths)
         self._import_scheduled: set[ClientId] = set()
         host.hear_ike = self._hear_ike
+        host.note_ike_daemon_restart = backends.ike_daemon_restarted
         self._keeper = self.keeper_class(backends, self._installer, report=self._report)
         self._checker = ClientChecker(backends)
         numbers = SequenceNumberFence(backends, report=self._report)

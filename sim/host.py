@@ -138,6 +138,8 @@ class Host:
         """Whether the driver tells the core that each service address is in one place (rule R10)."""
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
+        self.note_ike_daemon_restart: Callable[[], None] = lambda: None
+        """Tells that driver of a new IKE daemon."""
 
     def random_stream(self, *purpose: object) -> Random:
         """Return this host's random stream for a purpose."""
@@ -253,6 +255,7 @@ class Host:
         )
         self._broke("ike-daemon-started")
         if self.process is not None:
+            self.note_ike_daemon_restart()
             self._feed_soon(inputs.IkeDaemonStarted(resumed=False))
 
     def kill_ike_daemon(self) -> None:

@@ -279,7 +279,7 @@ class Service:
 
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
-        backends = Backends(self._kernel, self._ike, announces_own=announces_own)
+        self._backends = backends = Backends(self._kernel, self._ike, announces_own=announces_own)
         # Only the Linux kernel backend has `data_paths`. Without an IKE daemon there is nothing to defer.
         paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "data_paths", None)
         clients = ClientInstaller(backends, data_paths=paths, report=self._log.report, guards=self._guards)
@@ -445,6 +445,8 @@ class Service:
                 self._counters.forget(client)
             case IkeDaemonStarted():
                 self._ike_daemon_seen.set()
+                if not event.resumed:
+                    self._backends.ike_daemon_restarted()
                 self._plugins.charon_started()
                 if self._radius is not None:
                     self._radius.charon_started(resumed=event.resumed)

@@ -72,6 +72,11 @@ RUNS = {
         "corrupt=5 +8018; 8494 suspend g1 +3402; 9542 rekey c2 esp; 9633 divide g1,g3,g4,c2|g2,c1 +3047; "
         "9997 leave g3 +4839; 10664 drain g4 +609",
     ),
+    "client is not restored after its deferred import": (
+        27000324,
+        "g4 c3; 0 defer 100; 998 rekey c3 esp; 2409 crash g4 +4200; 2639 crash g1 +2813; 3329 suspend g2 "
+        "+3196; 4107 charon g3 +2715",
+    ),
 }
 
 

@@ -70,6 +70,8 @@ class Backends:
         """Clients that are installed, and have not answered yet."""
         self._moved: set[ClientId] = set()
         """The served clients that this instance took over."""
+        self.imported: set[ClientId] = set()
+        """The served clients that the running IKE daemon got by a deferred import."""
         self._unfenced: dict[ClientId, None] = {}
         self._blocks: SharedUse[Pair] = SharedUse()
         self._changing_blocks = self.runtime.new_lock()
@@ -223,6 +225,12 @@ class Backends:
         """Mark a client as no longer served."""
         self._served.leave(client)
         self._moved.discard(client)
+        self.imported.discard(client)
+
+    def ike_daemon_restarted(self) -> None:
+        """Note that a new IKE daemon has started without clients."""
+        # An import in progress may have reached the old IKE daemon. It adds its clients to the old set.
+        self.imported = set()
 
     def note_moved(self, clients: Iterable[ClientId]) -> None:
         """Note that served clients came by a takeover, and so have not replaced another connection."""

@@ -54,8 +54,9 @@ class ClientKeeper:
         before them, or a packet would create a larval SA that is in the way. The block precedes both, so that
         nothing leaves unencrypted. Traffic is interrupted from the block to the unblock.
         """
-        # A client that the old IKE daemon never had is imported by `deferred_imports`.
-        batch = [effect for effect in batch if effect.client not in self._installer.kernel_only]
+        # `deferred_imports` handles a client that the old IKE daemon never had, and may have done so already.
+        due, done = self._installer.kernel_only, self._backends.imported
+        batch = [effect for effect in batch if effect.client not in due and effect.client not in done]
         states = {effect.client: effect.state for effect in batch}
         # A restarted IKE daemon may still be loading its configuration. Traffic flows while we wait.
         unready = await self._backends.ask_ike(

@@ -124,11 +124,13 @@ class DeferredImports:
                 lost[client] = "the kernel no longer has the client's SAs"
         states = only(states, limits)
         reasons = await backends.for_clients(kernel.delete_sas, {c: sa_ids(s) for c, s in states.items()})
+        imported = backends.imported
         reasons |= await backends.ask_ike(backends.ike.import_clients, _imports(without(states, reasons)))
         reasons |= await self._installer.await_sas(without(states, reasons))
         reasons |= await backends.for_clients(kernel.set_packet_limits, without(limits, reasons))
         reasons |= await backends.for_clients(kernel.set_numbers, without(numbers, reasons))
         done = list(without(states, reasons))
+        imported.update(done)
         await self._resume(done)
         await self._abandon(only(states, reasons))
         for client, reason in reasons.items():
