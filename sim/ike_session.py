@@ -83,6 +83,7 @@ class _Request:
     """Returns the payloads, or None if the request is no longer needed."""
     complete: Callable[[Message], None]
     is_rekey: bool = False
+    deletes_child: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
@@ -377,6 +378,9 @@ class IkeSession:
             # RFC 7296 section 2.25: a rekey collision.
             return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         if len(negotiation.body_of(message.payloads, PayloadType.SA)) == negotiation.IKE_SPI_BYTES:
+            if self._in_flight is not None and self._in_flight.request.deletes_child:
+                # RFC 7296 section 2.25.2. The Delete could not be answered once the old IKE_SA is gone.
+                return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
             return self._answer_ike_rekey(message)
         return self._answer_child(message)
 
@@ -510,6 +514,7 @@ class IkeSession:
                 exchange=ExchangeType.INFORMATIONAL,
                 build=lambda: (Delete(protocol=ProtocolId.ESP, spis=(own_spi,)),),
                 complete=complete,
+                deletes_child=True,
             )
         )
 

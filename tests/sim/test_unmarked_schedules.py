@@ -77,6 +77,11 @@ RUNS = {
         "g4 c3; 0 defer 100; 998 rekey c3 esp; 2409 crash g4 +4200; 2639 crash g1 +2813; 3329 suspend g2 "
         "+3196; 4107 charon g3 +2715",
     ),
+    "IKE_SA is not rekeyed while a CHILD_SA is being deleted": (
+        27000461,
+        "g3 c3; 0 kill g1 +3659; 2511 kill g2 +3988; 2612 pause g3 +2541; 8619 pause g2 +4068; 9481 roam "
+        "c3; 11728 rekey c3 ike",
+    ),
 }
 
 
