@@ -82,6 +82,16 @@ RUNS = {
         "g3 c3; 0 kill g1 +3659; 2511 kill g2 +3988; 2612 pause g3 +2541; 8619 pause g2 +4068; 9481 roam "
         "c3; 11728 rekey c3 ike",
     ),
+    "restarted owner without clients repeats a lost release": (
+        26000376,
+        "g5 c15; 8597 cutoff g5 stream +2900; 9929 kill g2 +235; 10014 charon g2 +294; 10841 oneway g2,g1"
+        " g5,g1,c3,c1,g4,g3 mesh,stream +7782",
+    ),
+    "stalled owner before the last one is notified": (
+        22000179,
+        "g5 c4; 0 tickets 1; 2162 crash g3 +6960; 5633 pause g2 +1487; 8239 suspend g5 +2116; 9831 crash "
+        "g1 +6020",
+    ),
 }
 
 

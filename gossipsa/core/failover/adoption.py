@@ -461,7 +461,7 @@ class Adoption(FailoverComponent):
                 continue
             if record.epoch.counter:
                 # Epoch 0 marks a record returned by the client's new owner, which already serves it.
-                self._replicator.release(record.client)
+                self._replicator.release(record.client, holders)
                 self._released_at[record.state.ike_sa.local.address] = record.replicas
             for name in holders:
                 released.setdefault(name, []).append(RecordVersion.of(record))

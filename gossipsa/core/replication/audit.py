@@ -121,7 +121,7 @@ class Auditor:
         while self._returned_ns and now_ns >= next(iter(self._returned_ns.values())):
             holder = next(iter(self._returned_ns))
             del self._returned_ns[holder]
-            if self._replicator.has_copies_at(holder.gateway):
+            if holder in self._replicator.holders():
                 self.compare_all(holder)
         self._forget(now_ns)
         if not self._waiting or now_ns < self._step_ns:

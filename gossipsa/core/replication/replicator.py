@@ -121,6 +121,8 @@ class Replicator:
         self._released: dict[ClientId, int] = {}
         """Released clients with no known new owner, and the time of release. Only replicas have their
         state."""
+        self._released_to: set[GatewayName] = set()
+        """The gateways that may hold copies of those clients."""
         self._has_released = False
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
@@ -238,9 +240,8 @@ class Replicator:
 
     def own(self, record: ClientRecord, *, former: Iterable[GatewayName] = ()) -> OwnedRecord:
         """Start owning a record. The caller has already set its `owner` and `epoch`."""
-        if not self.keeps_copies:
-            # Without replicas, only we can tell a former owner that stalled that its client has moved.
-            former = (*former, *record.former_owners)
+        # Any former owner may have stalled, and its successor may have died before notifying it.
+        former = (*former, *record.former_owners)
         sequence = max(record.sequence, self._drops.owned_again(record.client))
         shard = shard_of(record.client, owner=self._me.gateway)
         placed_in = self._place_of_peer(record.client, record.state, shard)
@@ -414,7 +415,7 @@ class Replicator:
         # Include former replicas: they may not know that we own the client, and only we know of them.
         holders = dict.fromkeys((*(holder.gateway for holder in owned.copies), *owned.former))
         if is_released:
-            self.release(client)
+            self.release(client, holders)
         else:
             for name in holders:
                 self._drops.add(name, RecordVersion.of(owned.record))
@@ -422,8 +423,11 @@ class Replicator:
             self._drops.wait_for(client, successor, now_ns=now_ns)
         return owned.record
 
-    def release(self, client: ClientId) -> None:
+    def release(self, client: ClientId, holders: Iterable[GatewayName] = ()) -> None:
         """Leave a client that we no longer own or have state for to the gateways that hold a copy."""
+        if not self._released:
+            self._released_to.clear()
+        self._released_to.update(holders)
         self._released[client] = self._flushed_ns
         self._has_released = True
         if len(self._released) > DROPS_MAX:
@@ -590,8 +594,15 @@ class Replicator:
     # Used by audits.
 
     def holders(self) -> tuple[GatewayInstance, ...]:
-        """Return the live replicas of any of our records."""
-        return tuple(holder for holder in self._deliveries if holder.gateway in self._live)
+        """Return the live replicas of our records, and of released clients that have no new owner yet.
+
+        A restarted instance that releases all its clients has sent no copies. Only an audit can show it that
+        a replica has missed the release.
+        """
+        holders = [holder for holder in self._deliveries if holder.gateway in self._live]
+        if self._released:
+            holders += sorted(each for each in self._live_holders if each.gateway in self._released_to)
+        return tuple(dict.fromkeys(holders))
 
     def settled_records(self, holder: GatewayInstance, shard: int) -> Iterator[ClientRecord]:
         """Yield the records of a shard whose latest version a replica has acknowledged."""
