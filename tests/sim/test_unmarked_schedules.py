@@ -92,6 +92,11 @@ RUNS = {
         "g5 c4; 0 tickets 1; 2162 crash g3 +6960; 5633 pause g2 +1487; 8239 suspend g5 +2116; 9831 crash "
         "g1 +6020",
     ),
+    "owner drops its copy of a released client that was found elsewhere": (
+        26000486,
+        "g3 c1; 0 service lan; 0 cutoff g3 all +3550; 2717 kill g3 +50; 3898 cutoff g2 mesh,stream +4291;"
+        " 6851 kill g3 +4219; 9573 crash g2 +6510",
+    ),
 }
 
 

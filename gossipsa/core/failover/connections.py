@@ -47,6 +47,19 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
     )
 
 
+def _is_later_state(state: ClientState, other: ClientState) -> bool:
+    """Compare two states of one IKE_SA. True if `state` has the CHILD_SAs' keys, and is further advanced.
+
+    A gateway can skip its own message IDs without the client. They therefore count only against a state
+    without keys.
+    """
+    ours, theirs = state.ike_sa, other.ike_sa
+    if state.is_bare or ours.message_id_responder < theirs.message_id_responder:
+        return False
+    has_asked = ours.message_id_initiator > theirs.message_id_initiator
+    return has_spoken(other, state) or (other.is_bare and has_asked)
+
+
 class Connections(FailoverComponent):
     """Matches the connections of one peer across owned clients and stored copies."""
 
@@ -157,6 +170,12 @@ class Connections(FailoverComponent):
                     continue
                 rival = Rival(record.owner, record.epoch, record.obeyed, RecordVersion.of(record), is_same)
                 self._conflicts.meet(context, rival, now_ns=now_ns)
+        for old in self._store.twins(record):
+            is_orphan = old.owner != record.owner and not self._has_living_owner(old)
+            if is_orphan and _is_later_state(record.state, old.state) and self._is_replaced_by(old, record):
+                # Its takeover would pull the client from the gateway that serves it.
+                # mark: outdated-twin-dropped
+                self._drop_replaced(old, record, now_ns)
         if record.former_owners:
             # This connection has moved. Any that it replaced were handled when it was established.
             return
@@ -280,7 +299,8 @@ class Connections(FailoverComponent):
         self._takeovers.drop_copy(old.client, old.epoch, now_ns=now_ns)
         if new.owner == self._me.gateway:
             ownership = Ownership.under_another_id(RecordVersion.of(old), new)
-            for holder in old.replicas:
+            # An owner that has released the client keeps a copy too.
+            for holder in (GatewayInstance(old.owner, old.epoch.boot), *old.replicas):
                 if holder != self._me and self._peers.holder(holder.gateway) == holder:
                     self._outbox.send(holder.gateway, AnnounceOwnership(ownerships=(ownership,)))
 

@@ -125,6 +125,12 @@ class RecordStore:
             return ()
         return tuple(self._lately_read.unpack(client, self._records[client]) for client in found)
 
+    def twins(self, record: ClientRecord) -> list[ClientRecord]:
+        """Return the records that have this record's current IKE_SA under another client ID."""
+        spis = record.state.ike_sa.spis
+        others = (self.get(each) for each in self._of_ike_sa.of(spis.responder) if each != record.client)
+        return [other for other in others if other is not None and other.state.ike_sa.spis == spis]
+
     def is_unrivalled(self, client: ClientId) -> bool:
         """Return True if no other record has the client's peer, IKE_SA or one of its virtual IPs."""
         kept = self._records[client]
