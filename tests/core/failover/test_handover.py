@@ -32,6 +32,7 @@ from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInsta
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import SaCounters
+from tests.client_states import make_client_state
 from tests.core.failover.test_conflict import CLIENT, ME, OTHER, SPOKE_NS, AllLive, Owner
 from tests.core.failover.test_redirect import Client
 
@@ -638,3 +639,13 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
     assert client.expects == move.owner.owned().record.state.ike_sa.message_id_initiator
     # Nobody called a client that the target did not want.
     assert bool(move.raised) == (outcome is OfferOutcome.GAVE_UP)
+
+
+def test_requested_move_of_a_found_client_waits_for_its_keys() -> None:
+    move, client = Move(), ClientId(bytes([2]) * 16)
+    state = make_client_state(Random(2), message_id_initiator=1)
+    found = move.owner.cases.create(client, msgspec.structs.replace(state, children=()))
+    assert not move.handovers.begin(client, TARGET, now_ns=move.now_ns)
+    assert found.in_move is None
+    move.owner.replicator.change(client, state)
+    assert move.handovers.begin(client, TARGET, now_ns=move.now_ns)
