@@ -172,7 +172,12 @@ class Redirect:
         self.next_message_id = 0
         """The message ID that the client expects next, judging by its responses so far."""
         if again is not None:
-            self._cookie, self._requests = again._cookie, again._requests
+            if again.local == local:
+                self._cookie, self._requests = again._cookie, again._requests
+            else:
+                # A cached response with the earlier cookie would not show that the client has moved here.
+                # mark: new-cookie-for-another-address
+                self._requests = {message_id: {} for message_id in again._requests}
             self.next_message_id = again.next_message_id
             if again._is_told and again._message_ids[0] >= min(self._message_ids):
                 self._is_told = True
