@@ -59,16 +59,17 @@ class OwnClients(FailoverComponent):
             if client in self._store or self._contexts.is_leaving(client):
                 # The SAs belong to an uncommitted takeover, or to a former client that is being removed.
                 return
+            adopted = self._contexts.ours(self._replicator.index.with_ike_sa(state.ike_sa.spis))
+            if adopted is not None and _is_just_adopted(adopted, now_ns):
+                # This report predates the adoption. The IKE daemon now uses the adopted record's ID.
+                # mark: report-under-replaced-id-ignored
+                return
             self._connected(client, state, home, now_ns)
             return
         if home is not None:
             self._replicator.restore_home(client, home)
         before = context.record
-        is_found = (
-            context.installed.found_ns is not None
-            and now_ns - context.installed.found_ns < _ADOPTION_GRACE_NS
-        )
-        if self._replicator.change(client, state, is_found=is_found) is None:
+        if self._replicator.change(client, state, is_found=_is_just_adopted(context, now_ns)) is None:
             return
         if has_spoken(before.state, state):
             self._conflicts.hear(context, now_ns=now_ns)
@@ -179,6 +180,11 @@ class OwnClients(FailoverComponent):
             # mark: unusable-keys-replaced
             context.installed.unblock_keys()
             self._outbox.do(UnblockClient(client=context.client, state=context.record.state))
+
+
+def _is_just_adopted(context: ClientContext, now_ns: int) -> bool:
+    found_ns = context.installed.found_ns
+    return found_ns is not None and now_ns - found_ns < _ADOPTION_GRACE_NS
 
 
 def _routed_networks(state: ClientState) -> frozenset[object]:
