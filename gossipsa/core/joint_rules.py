@@ -17,12 +17,13 @@ from __future__ import annotations
 
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.client_context import OthersClaims
+from gossipsa.core.failover.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.reclaim import Reclaim
+from gossipsa.core.failover.states import State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.identifiers import ClientId, GatewayInstance
@@ -53,11 +54,15 @@ class JointRules(FailoverComponent):
         self._rekeys = rekeys
 
     def before_slots(self, *, now_ns: int) -> None:
-        """Apply J1 to J4 and J9, before more clients are installed or offered."""
+        """Apply J1 to J4, J7 and J9, before more clients are installed or offered."""
         for client in self._replicator.index.take_came():
             if (ours := self._contexts.ours(client)) is not None:
                 self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
         for case in self._contexts.take_changed():
+            if case.state is State.RECALLING and self._is_address_elsewhere(case):  # J7
+                # The client's response would not arrive here.
+                # mark: reclaimed-client-follows-address
+                self._adoption.lost(case.client, case.record.epoch)
             self._adoption.release_if_lost(case)  # J1
             self._ceilings.use_known(case, now_ns)  # J2
             rival = case.whereabouts.to_ask
@@ -79,7 +84,7 @@ class JointRules(FailoverComponent):
                 # mark: found-client-announced
                 self._newcomers.came(client)
                 # mark: found-client-follows-address
-                if self._advertised_addresses.is_address_here(ours.ike_sa.local.address) is False:  # J7
+                if self._is_address_elsewhere(ours):  # J7
                     self._adoption.lost(client, ours.record.epoch)
 
     def after_copies(self, *, now_ns: int) -> None:
@@ -87,6 +92,9 @@ class JointRules(FailoverComponent):
         for client in self._replicator.take_short_of_lanes():
             if (ours := self._contexts.ours(client)) is not None and not ours.is_contested:  # J8
                 self._rekeys.schedule(client, now_ns=now_ns)
+
+    def _is_address_elsewhere(self, case: ClientContext) -> bool:
+        return self._advertised_addresses.is_address_here(case.ike_sa.local.address) is False
 
     def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:
         for case in self._connections.end_twin(twin, now_ns=now_ns):
