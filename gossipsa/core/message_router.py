@@ -79,6 +79,7 @@ def route_message(
             parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
+            parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)
         case replication.RecallRecords(shard=shard):
             parts.recovery_source.hear_recall(sender, shard)
         case replication.ReturnRecords():

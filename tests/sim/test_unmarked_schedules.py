@@ -97,6 +97,24 @@ RUNS = {
         "g3 c1; 0 service lan; 0 cutoff g3 all +3550; 2717 kill g3 +50; 3898 cutoff g2 mesh,stream +4291;"
         " 6851 kill g3 +4219; 9573 crash g2 +6510",
     ),
+    "activation is repeated after a corrected message ID": (
+        31000137,
+        "g5 c5; 0 stall g3 +3639; 0 defer 1000; 1557 interrupt any import 10 fail +1341; 1711 weather "
+        "loss=20 late=30 late_ms=2000 corrupt=5 +1913; 3747 rekey c4 esp; 5577 pause g4 +1565; 5648 "
+        "divide g3,g4,c5,c4,c2|g1,g2,g5,c1,c3 +1167; 5780 kill g1 +3108; 5974 refuse g2 limits EAGAIN 5; "
+        "6298 roam c1; 8389 oneway g1,g5,g3,g2 g5,c1,c5,c3,g3 stream +4772; 11282 refuse g3 limits ENOMEM"
+        " 5; 11480 reconnect c1 g1; 11752 weather loss=20 double=15 late=30 late_ms=500 +2142; 11768 jump"
+        " g1 600",
+    ),
+    "client with traffic stays although it ignores the check": (
+        30000089,
+        "g3 c5; 0 service lan; 0 oneway g2 g2,c5,c1,c4,g3,c3,g1 all +7277; 0 steps 500 +9240; 0 defer "
+        "1000; 0 forward 2; 978 crash g1 +577; 2134 burst c5 115020718; 2211 reconnect c3 g3; 3926 rekey "
+        "c2 ike; 4024 pause g3 +4745; 4254 kill g2 +4611; 4596 weather loss=3 late=30 late_ms=2000 "
+        "corrupt=1 +7611; 7226 weather loss=8 double=15 late_ms=2000 corrupt=1 +2198; 7903 cutoff g3 all "
+        "+5767; 8500 divide g3,g1,c3|g2,c1,c2,c4,c5 +358; 8565 kill g1 +898; 8629 replay c3; 8659 linger "
+        "g2 +4768; 9556 roam c5; 9744 pause g1 +5779; 10128 reconnect c3 g3; 11494 charon g1 +3912",
+    ),
 }
 
 

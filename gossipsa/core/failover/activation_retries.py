@@ -10,6 +10,7 @@ from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ActivateClient
+from gossipsa.ipsec.security_association import IkeSa
 
 _DELAYS_NS = tuple(seconds * 1_000_000_000 for seconds in (1, 2, 4, 8))
 """The retries end, because a misconfigured IKE daemon fails them all."""
@@ -30,8 +31,7 @@ class ActivationRetries(FailoverComponent):
 
     def _retry(self, context: ClientContext, _: int) -> None:
         installed = context.installed
-        # An IKE_SA that has changed is active after all, and must keep its message IDs.
-        if context.is_ours and not installed.is_lost and installed.passive == context.ike_sa:
+        if context.is_ours and not installed.is_lost and _is_passive(installed.passive, context.ike_sa):
             record = context.record
             # mark: activation-repeated
             self._outbox.do(
@@ -43,3 +43,14 @@ class ActivationRetries(FailoverComponent):
                     stays_blocked=bool(installed.unusable),
                 )
             )
+
+
+def _is_passive(failed: IkeSa | None, now: IkeSa) -> bool:
+    """False if the IKE_SA was rekeyed or has sent a request since the failure. It must then keep its IDs.
+
+    The ID of the client's next request proves nothing, because gossipsa corrects it on a passive IKE_SA too.
+    """
+    return failed is not None and (failed.spis, failed.message_id_initiator) == (
+        now.spis,
+        now.message_id_initiator,
+    )

@@ -26,7 +26,7 @@ from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
-from gossipsa.core.model.failover_messages import OfferAnswer, OfferOutcome
+from gossipsa.core.model.failover_messages import AcknowledgeOwnership, OfferAnswer, OfferOutcome
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _OUTSTANDING_MAX = 8
@@ -97,6 +97,19 @@ class Reclaim(FailoverComponent):
         # mark: reclaim-before-rekey
         if context.is_ours and self._uses_service_address(context):
             self._reclaim_now(context)
+
+    def hear_acknowledgement(
+        self, sender: GatewayInstance, message: AcknowledgeOwnership, *, now_ns: int
+    ) -> None:
+        """Reclaim contested clients if the rival confirms that it no longer has them under its own ID."""
+        for ownership in message.ownerships:
+            context = self._contexts.ours(ownership.connection.client) if ownership.connection else None
+            contest = context.whereabouts.contest if context is not None else None
+            if context is None or contest is None or contest.rival.holder != sender:
+                continue
+            if contest.rival.connection is not None and contest.rival.connection.client == ownership.client:
+                # mark: rival-without-client
+                self.left_to_us(context.client, sender, now_ns=now_ns)
 
     def hear_of_ticket_calls(self, by: GatewayInstance, holders: Sequence[ClientId], *, now_ns: int) -> None:
         """Schedule reclaims of the clients with tickets. A gateway needs no copy to redirect those."""
@@ -304,7 +317,9 @@ class Reclaim(FailoverComponent):
         # A rival that restarted has lost the client too, and one that is cut off may have given it up.
         name = handover.other.gateway
         is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)
-        if rival is not None and cause is Event.UNANSWERED and is_there:
+        # The client may have ignored our message IDs. Its traffic still shows that it is here.
+        is_heard = cause is Event.UNANSWERED and context.whereabouts.is_heard_since(now_ns - FRESH_NS)
+        if rival is not None and cause is Event.UNANSWERED and is_there and not is_heard:
             self._conflicts.give_up(context, rival, now_ns=now_ns)
             return
         if cause is not Event.CANCELLED:
@@ -328,7 +343,7 @@ class Reclaim(FailoverComponent):
         elif handover.reserved is not None:
             self._used_message_ids.catch_up(context, handover.reserved, was_called=False, now_ns=now_ns)
         self._outbox.report("client-kept", client=context.client, detail=cause.value)
-        if rival is not None and redirect is None:
+        if rival is not None and (redirect is None or (is_heard and is_there)):
             # The client has not shown yet which gateway it uses.
             self._conflicts.meet(context, rival, now_ns=now_ns)
 
