@@ -115,6 +115,15 @@ RUNS = {
         "+5767; 8500 divide g3,g1,c3|g2,c1,c2,c4,c5 +358; 8565 kill g1 +898; 8629 replay c3; 8659 linger "
         "g2 +4768; 9556 roam c5; 9744 pause g1 +5779; 10128 reconnect c3 g3; 11494 charon g1 +3912",
     ),
+    "found client is unblocked after a reclaim": (
+        31000920,
+        "g4 c4; 0 crash g4 +2453; 0 steps 50 +12253; 0 defer 4000; 255 interrupt any remove 3 kill +3886;"
+        " 375 drain g3 +5176; 751 kill g2 +3328; 1507 crash g1 +6518; 1580 interrupt any restore 3 charon"
+        " +1206; 1869 stall g1 +3003; 2582 crash g1 +6328; 2822 interrupt any import 1 stall +1667; 3224 "
+        "refuse g3 add ESRCH 2; 5890 interrupt any remove 5 fail +1821; 6317 divide "
+        "g1,g4,c2|g2,g3,c1,c3,c4 +5229; 6708 kill g1 +2487; 7345 kill g3 +583; 7798 charon g4 +936; 9875 "
+        "burst c2 2205350; 10831 crash g2 +2823; 12211 rekey c3 esp",
+    ),
 }
 
 

@@ -94,7 +94,11 @@ class OwnClients(FailoverComponent):
         if _routed_networks(before.state) != _routed_networks(state):
             self._outbox.do(route_of(context.record))
             # mark: stale-block-removed
-            if before.found_ike_sa is not None and not before.former_owners and not before.state.children:
+            if (
+                before.found_ike_sa is not None
+                and not before.state.children
+                and not context.installed.unusable
+            ):
                 # The previous instance may have left an outbound block, whose selectors are known only now.
                 self._outbox.do(UnblockClient(client=client, state=state))
 
