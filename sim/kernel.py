@@ -29,16 +29,16 @@ class SimulatedKernel(MemorySad):
         super().__init__(random_bytes=random_bytes)
         self._carries = carries
         self._blocks: dict[OutboundBlock, None] = {}
-        self.own_policies: dict[Network, Network] = {}
-        """The policies that gossipsa added and no IKE daemon has replaced: local by remote network."""
+        self.own_policies: dict[Network, tuple[Network, int]] = {}
+        """gossipsa's policies that no IKE daemon has replaced: local network and reqid by remote network."""
         self._policies_of_ike_daemons: dict[Network, None] = {}
         """Policies outlive SAs. A packet with a policy but no SA is dropped; one with neither leaves in the
         clear.
         """
 
-    def add_own_policies(self, policies: Sequence[tuple[Network, Network]]) -> bool:
-        """Add gossipsa's policies for these remote and local networks, unless a policy exists for one."""
-        new = dict(policies)
+    def add_own_policies(self, policies: Sequence[tuple[Network, Network, int]]) -> bool:
+        """Add gossipsa's policies (remote network, local network, reqid), unless one of them exists."""
+        new = {remote: (local, reqid) for remote, local, reqid in policies}
         if len(new) < len(policies) or not self._policies_of_ike_daemons.keys().isdisjoint(new):
             return False
         self.change_policies(added=new)

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, own_reqid
+from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, OwnPolicy, own_reqid
 from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.backends.kernel.prefix import Prefix, prefix_of
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import ClientState
 from sim.host import Host
@@ -36,9 +36,9 @@ class SimulatedDataPaths:
     async def add(self, paths: Sequence[NewDataPath]) -> tuple[Answer, ...]:
         return tuple([await self._add(path) for path in paths])
 
-    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
-        own = self._host.kernel.own_policies
-        return tuple((prefix_of(remote), prefix_of(local)) for remote, local in own.items())
+    async def own_traffic(self) -> tuple[OwnPolicy, ...]:
+        own = self._host.kernel.own_policies.items()
+        return tuple(OwnPolicy(prefix_of(remote), prefix_of(local), reqid) for remote, (local, reqid) in own)
 
     async def redeliver(self, datagram: IkeDatagram) -> None:
         self._host.clock.after(
@@ -50,7 +50,11 @@ class SimulatedDataPaths:
         if not await self._steps.begin("add policies"):
             return KernelError("add policies: injected failure", errno=errno.ENOBUFS)
         policies = [
-            (covering_network(remote), covering_network(child.local_selectors[0]))
+            (
+                covering_network(remote),
+                covering_network(child.local_selectors[0]),
+                own_reqid(child.inbound_spi),
+            )
             for child in children
             for remote in child.remote_selectors
         ]

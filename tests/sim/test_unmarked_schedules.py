@@ -124,6 +124,21 @@ RUNS = {
         "g1,g4,c2|g2,g3,c1,c3,c4 +5229; 6708 kill g1 +2487; 7345 kill g3 +583; 7798 charon g4 +936; 9875 "
         "burst c2 2205350; 10831 crash g2 +2823; 12211 rekey c3 esp",
     ),
+    "removal deletes inherited SAs with replaced keys": (
+        31000981,
+        "g5 c4; 0 rekey c3 esp; 0 steps 50 +12031; 0 defer 4000; 516 oneway g2 c2,c4,c3,g5,g2 mesh,stream"
+        " +2351; 994 rekey c2 esp; 2686 kill g5 +412; 2743 interrupt any activate 1 kill +832; 3238 "
+        "interrupt any activate 4 crash +1248; 4252 leave g5 +1361; 4505 interrupt any import 7 kill "
+        "+2865; 5317 divide g2,g4,g5,g3,c1,c2|g1,c3,c4 +3336; 5666 drain g3 +4086",
+    ),
+    "installation deletes inherited SAs with replaced keys": (
+        31000261,
+        "g4 c5; 0 divide g4,g3,c5,c2,c3|g1,g2,c1,c4 +4335; 0 steps 50 +8280; 0 defer 4000; 556 suspend g3"
+        " +2955; 1593 rekey c3 esp; 1929 kill g2 +1625; 2684 weather loss=1 double=5 late=30 late_ms=500 "
+        "corrupt=1 +1048; 3496 cutoff g3 mesh,stream +6156; 4382 reconnect c4 g2; 5546 refuse g4 numbers "
+        "ESRCH 3; 6011 refuse g2 numbers ENOMEM 1; 6033 drain g3 +6950; 6094 charon g4 +1069; 9353 kill "
+        "g1 +1591",
+    ),
 }
 
 

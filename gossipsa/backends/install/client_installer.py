@@ -137,6 +137,7 @@ class ClientInstaller:
         }
         with self._backends.unfenced(tried):
             reasons |= await self.kernel_only.delete_inherited(tried, numbers)
+            reasons |= await self.kernel_only.delete_superseded(without(tried, reasons))
             direct, refused = await self.kernel_only.install(without(paths, reasons))
             reasons |= refused
             reasons |= await self._import(without(tried, (*reasons, *direct)), limits, numbers)
@@ -395,7 +396,7 @@ class ClientInstaller:
         backends = self._backends
         reasons = await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
         self.kernel_only.note_deleted(sa_id for each in without(ids, reasons).values() for sa_id in each)
-        return reasons
+        return await self.kernel_only.delete_superseded(states) | reasons
 
     async def _clear_away(
         self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()

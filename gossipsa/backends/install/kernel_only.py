@@ -13,7 +13,7 @@ from itertools import islice
 
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.backends import Backends, Reasons, without
-from gossipsa.backends.install.client_parts import Sas, block_of, sa_ids
+from gossipsa.backends.install.client_parts import Pair, Sas, block_of, sa_ids, traffic_pairs
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId, SetNumbers
 from gossipsa.backends.kernel.data_paths import DataPaths, NewDataPath, NotInstalledError, own_sas
 from gossipsa.errors import KernelError
@@ -57,8 +57,10 @@ class KernelOnlyClients:
         self._by_ike_sa: dict[IkeSpis, ClientId] = {}
         self._active: dict[ClientId, None] = {}
         """The clients that have been activated, in that order. Only they may be imported."""
-        self._inherited: dict[SaId, None] | None = None
-        """The SAs that an earlier instance installed, and that no client has now. None until listed."""
+        self._inherited: dict[SaId, int] | None = None
+        """By SA that an earlier instance installed and no client has now: its reqid. None until listed."""
+        self._inherited_by_pair: dict[Pair, list[SaId]] | None = None
+        """Those SAs by their traffic. Some may be gone since. None until the policies are listed."""
 
     def __len__(self) -> int:
         """The number of clients that are served, but not imported."""
@@ -187,6 +189,31 @@ class KernelOnlyClients:
         self.note_deleted(sa_id for of_client in without(ids, reasons).values() for sa_id in of_client)
         return reasons
 
+    async def delete_superseded(self, states: States) -> Reasons:
+        """Delete unadopted SAs that carry the traffic of these blocked clients under keys that were replaced.
+
+        They would send as soon as the clients' blocks are removed. Call after deleting the current SAs.
+        """
+        backends, inherited = self._backends, self._inherited
+        if self.paths is None or not inherited or not states:
+            return {}
+        try:
+            by_pair = await self._group_inherited(self.paths, inherited)
+        except KernelError as error:
+            return dict.fromkeys(states, str(error))
+        ids = {
+            client: [
+                each for pair in traffic_pairs(state) for each in by_pair.get(pair, ()) if each in inherited
+            ]
+            for client, state in states.items()
+        }
+        ids = {client: list(dict.fromkeys(of_client)) for client, of_client in ids.items() if of_client}
+        if not ids:
+            return {}
+        reasons = await backends.for_clients(backends.with_retries(backends.kernel.delete_sas), ids)
+        self.note_deleted(sa_id for of_client in without(ids, reasons).values() for sa_id in of_client)
+        return reasons
+
     def note_deleted(self, ids: Iterable[SaId]) -> None:
         """Note that SAs are gone, so that `delete_unadopted` spares later ones with the same IDs."""
         for sa_id in ids if self._inherited else ():
@@ -202,16 +229,27 @@ class KernelOnlyClients:
         backends = self._backends
         if self.paths is None:
             return
-        traffic = await self.paths.own_traffic()
+        traffic = dict.fromkeys((each.remote, each.local) for each in await self.paths.own_traffic())
         ids, self._inherited = tuple(self._inherited or ()), self._inherited and {}
         await backends.call(backends.with_retries(backends.kernel.delete_sas), ids)
         unused = [block_of(pair) for pair in traffic if not backends.has_user(pair)]
         await backends.call(backends.with_retries(backends.kernel.delete_unused_policies), unused)
 
-    def _inherit(self, sas: Sas) -> dict[SaId, None]:
+    async def _group_inherited(self, paths: DataPaths, inherited: dict[SaId, int]) -> dict[Pair, list[SaId]]:
+        if self._inherited_by_pair is None:
+            policies = await paths.own_traffic()
+            by_reqid: dict[int, list[SaId]] = {}
+            for sa_id, reqid in inherited.items():
+                by_reqid.setdefault(reqid, []).append(sa_id)
+            self._inherited_by_pair = {
+                (each.remote, each.local): by_reqid[each.reqid] for each in policies if each.reqid in by_reqid
+            }
+        return self._inherited_by_pair
+
+    def _inherit(self, sas: Sas) -> dict[SaId, int]:
         """Return the inherited SAs. The first listing precedes all of this instance's installations."""
         if self._inherited is None:
-            self._inherited = dict.fromkeys(sa.id for sa in own_sas(sas.values()))
+            self._inherited = {sa.id: sa.reqid for sa in own_sas(sas.values())}
         return self._inherited
 
     def _track(self, client: ClientId, state: ClientState) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -29,6 +29,14 @@ class NewDataPath(msgspec.Struct, frozen=True, kw_only=True):
     numbers: Sequence[SetNumbers]
 
 
+class OwnPolicy(NamedTuple):
+    """The networks of a policy that gossipsa added, and the reqid of its SAs."""
+
+    remote: Prefix
+    local: Prefix
+    reqid: int
+
+
 class DataPaths(Protocol):
     """Installs the same SAs and policies that the IKE daemon would install, apart from the reqid."""
 
@@ -44,8 +52,8 @@ class DataPaths(Protocol):
         After any failure other than NotInstalledError, the caller must delete the client's SAs and policies.
         """
 
-    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
-        """Return the remote and local network of each policy that gossipsa added. Raises KernelError."""
+    async def own_traffic(self) -> tuple[OwnPolicy, ...]:
+        """Return the inbound policies that gossipsa added. Raises KernelError."""
 
     async def redeliver(self, datagram: IkeDatagram) -> None:
         """Deliver a received IKE message to the local IKE port again. Raises KernelError."""

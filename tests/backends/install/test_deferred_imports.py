@@ -15,8 +15,7 @@ from gossipsa.backends.install.kernel_only import REQUESTS_MAX
 from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.data_paths import NewDataPath, own_reqid
-from gossipsa.backends.kernel.prefix import Prefix
+from gossipsa.backends.kernel.data_paths import NewDataPath, OwnPolicy, own_reqid
 from gossipsa.core.model.effects import AdoptClients, KeepAddresses, StartForwarding
 from gossipsa.core.model.inputs import (
     ClientActivated,
@@ -53,7 +52,7 @@ class _Paths:
             await self._kernel.set_numbers(path.numbers)
         return (None,) * len(paths)
 
-    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
+    async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         return ()
 
     async def redeliver(self, datagram: IkeDatagram) -> None:

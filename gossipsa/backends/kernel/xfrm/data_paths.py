@@ -16,8 +16,8 @@ import trio
 
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, own_reqid
-from gossipsa.backends.kernel.prefix import Prefix, prefix_of
+from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, OwnPolicy, own_reqid
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.data_path_messages import (
     ChildShape,
     encode_policies,
@@ -100,7 +100,7 @@ class XfrmDataPaths:
             answers += await self._add(paths[start : start + _AT_ONCE])
         return tuple(answers)
 
-    async def own_traffic(self) -> tuple[tuple[Prefix, Prefix], ...]:
+    async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         request = encode(XfrmMessageType.GETPOLICY, UserPolicyId())
         found = await self._requests.dump(request, decode_own_traffic, what="cannot list policies")
         return tuple(dict.fromkeys(found))
@@ -209,8 +209,8 @@ def _encode_deletions(state: ClientState, shapes: Shape) -> Iterator[bytearray]:
             yield encode_policy_request(XfrmMessageType.DELPOLICY, policy, shape.outbound, shape.inbound)
 
 
-def decode_own_traffic(buffer: bytes | memoryview, start: int, end: int) -> tuple[Prefix, Prefix] | None:
-    """Return the networks of an inbound policy that gossipsa added. charon's have no SPI in the template."""
+def decode_own_traffic(buffer: bytes | memoryview, start: int, end: int) -> OwnPolicy | None:
+    """Decode an inbound policy if gossipsa added it. charon's have no SPI in the template."""
     encoded = split_policy(buffer, start, end).attributes.get(XfrmAttribute.TMPL, b"")
     if len(encoded) != UserTemplateField.layout.size:
         return None
@@ -219,4 +219,6 @@ def decode_own_traffic(buffer: bytes | memoryview, start: int, end: int) -> tupl
     if not spi or template.reqid != own_reqid(spi):
         return None
     record = decode_policy_record(buffer, start, end)
-    return record and (prefix_of(remote_network(record)), prefix_of(local_network(record)))
+    if record is None:
+        return None
+    return OwnPolicy(prefix_of(remote_network(record)), prefix_of(local_network(record)), template.reqid)
