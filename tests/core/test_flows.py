@@ -188,9 +188,11 @@ def _run(schedule: str, earlier: dict[str, type[EarlierCore]] | None = None) -> 
         return instances[-1]
 
     try:
-        outcome = run_schedule(parse_schedule(schedule), 1, make_core=make_core)
+        for kind in (earlier or {}).values():
+            kind.release.source()
     except NoHistoryError as error:
         pytest.skip(str(error))
+    outcome = run_schedule(parse_schedule(schedule), 1, make_core=make_core)
     assert outcome.violation is None, outcome.violation
     return instances
 
