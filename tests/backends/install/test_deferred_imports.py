@@ -16,11 +16,12 @@ from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, OwnPolicy, own_reqid
-from gossipsa.core.model.effects import AdoptClients, KeepAddresses, StartForwarding
+from gossipsa.core.model.effects import AdoptClients, KeepAddresses, RestoreClient, StartForwarding
 from gossipsa.core.model.inputs import (
     ClientActivated,
     ClientImported,
     ClientNotImported,
+    ClientRestored,
     ForwardingStarted,
     Input,
 )
@@ -226,3 +227,17 @@ def test_merged_adoptions_remember_which_records_have_no_keys() -> None:
     merged = early.merged_with(AdoptClients(clients=(second,)))
 
     assert merged == AdoptClients(clients=(first, second), without_keys=(first[0],))
+
+
+async def test_an_imported_client_is_restored_only_in_a_later_ike_daemon() -> None:
+    bench, _, client, state = await _carried()
+    restore = [RestoreClient(client=client, epoch=EPOCH, state=state)]
+    await bench.keeper.deferred.import_clients([ImportDeferred(client=client)])
+
+    assert await bench.keeper.restore(restore) == ()
+    assert bench.kernel.calls.count("import") == 1
+
+    bench.ike.restart()
+    bench.backends.ike_daemon_restarted()
+    assert await bench.keeper.restore(restore) == (ClientRestored(client=client, epoch=EPOCH),)
+    assert bench.kernel.calls.count("import") == 2
