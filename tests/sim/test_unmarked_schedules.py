@@ -139,6 +139,12 @@ RUNS = {
         "ESRCH 3; 6011 refuse g2 numbers ENOMEM 1; 6033 drain g3 +6950; 6094 charon g4 +1069; 9353 kill "
         "g1 +1591",
     ),
+    "copy of a released client is dropped after a partition": (
+        30000937,
+        "g4 c12; 0 service lan; 0 leave g3 +3583; 414 oneway g4,g3 c2,g2,g1 mesh,stream +4454; 1543 "
+        "suspend g3 +5247; 4576 divide g3,g4,g2,c1,c2|g1,c3,c4 +7873; 6451 kill g1 +922; 9031 stall g4 "
+        "+2053; 10015 suspend g1 +5069; 10437 divide g2,c2,c4|g1,g3,g4,c1,c3 +5421",
+    ),
 }
 
 

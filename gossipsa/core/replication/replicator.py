@@ -122,7 +122,7 @@ class Replicator:
         """Released clients with no known new owner, and the time of release. Only replicas have their
         state."""
         self._released_to: set[GatewayName] = set()
-        """The gateways that may hold copies of those clients."""
+        """The gateways that may hold copies of any client that this instance has released."""
         self._has_released = False
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
@@ -425,8 +425,6 @@ class Replicator:
 
     def release(self, client: ClientId, holders: Iterable[GatewayName] = ()) -> None:
         """Leave a client that we no longer own or have state for to the gateways that hold a copy."""
-        if not self._released:
-            self._released_to.clear()
         self._released_to.update(holders)
         self._released[client] = self._flushed_ns
         self._has_released = True
@@ -491,9 +489,7 @@ class Replicator:
         return len(moved)
 
     def take_succeeded(self) -> tuple[ClientId, ...]:
-        """Return the clients with a new epoch since the last call, whose former owners and replicas must be
-        notified.
-        """
+        """Return the clients whose former owners and replicas must be notified of the current epoch."""
         clients, self._succeeded = tuple(self._succeeded), {}
         return clients
 
@@ -594,13 +590,12 @@ class Replicator:
     # Used by audits.
 
     def holders(self) -> tuple[GatewayInstance, ...]:
-        """Return the live replicas of our records, and of released clients that have no new owner yet.
+        """Return the live replicas of our records, and of the clients that we have released.
 
-        A restarted instance that releases all its clients has sent no copies. Only an audit can show it that
-        a replica has missed the release.
+        Only an audit shows that a replica has missed a release, or that the new owner does not know of it.
         """
         holders = [holder for holder in self._deliveries if holder.gateway in self._live]
-        if self._released:
+        if self._released_to:
             holders += sorted(each for each in self._live_holders if each.gateway in self._released_to)
         return tuple(dict.fromkeys(holders))
 
@@ -803,13 +798,11 @@ class Replicator:
             self._refusals.review(owned)
         for holder in [holder for holder in owned.copies if holder not in live]:
             departed = self._departed.setdefault(holder, {})
-            copy = owned.copies.pop(holder)
+            # The replica may in fact be alive and still hold its copy.
+            copy = self._dismiss(owned, holder)
             if len(departed) < DROPS_MAX:
                 departed[owned.record.client] = copy
             owned.former = tuple(dict.fromkeys((*owned.former, holder.gateway)))
-            # The replica may in fact be alive and still hold its copy.
-            self._drops.add(holder.gateway, RecordVersion.of(owned.record))
-            self._delivery(holder).forget(owned.record.client)
         wanted = self._wanted(owned.record.client, owned.placed_in, owned.record.state)
         for holder in wanted:
             if holder not in owned.copies:
@@ -845,10 +838,18 @@ class Replicator:
         ):
             return
         for holder in [holder for holder in others if holder not in kept]:
-            del owned.copies[holder]
-            self._delivery(holder).forget(owned.record.client)
-            self._drops.add(holder.gateway, RecordVersion.of(record))
+            self._dismiss(owned, holder)
         self._amend(owned, msgspec.structs.replace(record, replicas=(*wanted, *kept)))
+
+    def _dismiss(self, owned: OwnedRecord, holder: GatewayInstance) -> Copy:
+        """Stop replicating a record to a gateway, and have it drop its copy."""
+        client, copy = owned.record.client, owned.copies.pop(holder)
+        self._delivery(holder).forget(client)
+        self._drops.add(holder.gateway, RecordVersion.of(owned.record))
+        if holder.gateway in owned.former and not copy.acknowledged:
+            # It may still have the former owner's copy, which only an announcement makes it drop.
+            self._succeeded[client] = None
+        return copy
 
     def _tell(self, holder: GatewayInstance, clients: list[ClientId], out: Outbox) -> None:
         """Send the latest version of these records to a replica, whole or as amendments."""

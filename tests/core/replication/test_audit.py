@@ -170,6 +170,18 @@ def test_replica_hears_again_of_a_client_that_was_released() -> None:
     assert left.client not in pair.store
 
 
+def test_replica_that_was_cut_off_during_a_release_is_audited_after_the_takeover() -> None:
+    pair = Pair(1)
+    client = client_id(0)
+    pair.owner.disown(client, is_released=True)
+    pair.owner.place(((),) * SHARD_COUNT, alive=[])
+    pair.replicate()
+    pair.owner.succeeded(client, GatewayName("c"))
+    pair.owner.place(((REPLICA,),) * SHARD_COUNT, alive=[REPLICA])
+    assert client in pair.store
+    repaired(pair)
+
+
 def test_older_versions_are_replaced_and_keep_their_lanes() -> None:
     pair = Pair(40)
     old = {record.client: record for record in pair.store.records()}

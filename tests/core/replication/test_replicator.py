@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from random import Random
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -479,6 +480,24 @@ def test_former_owner_drops_copies_when_the_new_owner_lives_and_had_time_for_its
     assert _drops(mesh.owner.flush(now_ns=mesh.now_ns + 2 * SECOND)) == [B.gateway, C.gateway]
     mesh.settle()
     assert client_id(1) not in mesh.stores[B]
+
+
+@pytest.mark.parametrize("alive", [(B, D), (B, C, D)], ids=["declared dead", "not wanted"])
+@pytest.mark.parametrize("has_new_copy", [False, True])
+def test_replaced_replica_is_notified_unless_it_knows_the_new_owner(alive, has_new_copy) -> None:
+    mesh = Mesh()
+    mesh.owner.place(everywhere(B, C), alive=(B, C, D))
+    record = mesh.owner.create(client_id(1), make_client_state(mesh.random)).record
+    mesh.owner.own(msgspec.structs.replace(record, epoch=Epoch(2, OWNER.boot)), former=[C.gateway])
+    assert mesh.owner.take_succeeded() == (client_id(1),)
+    lost = frozenset() if has_new_copy else frozenset({C})
+    mesh.deliver(lost=lost)
+    mesh.owner.place(everywhere(B, D), alive=alive)
+    for _ in range(6):
+        mesh.now_ns += SECOND
+        mesh.deliver(lost=lost)
+    assert mesh.owner.get(client_id(1)).record.replicas == (B, D)
+    assert mesh.owner.take_succeeded() == (() if has_new_copy else (client_id(1),))
 
 
 def test_former_owner_leaves_copies_alone_while_the_new_owner_is_dead() -> None:
