@@ -145,6 +145,12 @@ RUNS = {
         "suspend g3 +5247; 4576 divide g3,g4,g2,c1,c2|g1,c3,c4 +7873; 6451 kill g1 +922; 9031 stall g4 "
         "+2053; 10015 suspend g1 +5069; 10437 divide g2,c2,c4|g1,g3,g4,c1,c3 +5421",
     ),
+    "SAs that are reinstalled for a roamed client reject its earlier packets": (
+        33000848,
+        "g3 c9; 0 service lan; 0 pause g1 +5409; 0 steps 500 +11753; 0 defer 4000; 0 forward 2; 1664 divide "
+        "g3,c2|g1,g2,c1,c3,c4,c5 +4112; 2086 roam c1; 2543 crash g2 +2850; 4368 drain g1 +5839; 6309 weather "
+        "double=5 late=30 late_ms=80 corrupt=1 +7662; 6435 oneway g3,g2 c5,c1,c2,g1,c3,g2 ike +462",
+    ),
 }
 
 

@@ -19,6 +19,7 @@ from gossipsa.backends.install.backends import Backends, Reasons, only, without
 from gossipsa.backends.install.client_parts import blocks_of, counters_in, sa_ids, sa_pairs
 from gossipsa.backends.install.kernel_only import KernelOnlyClients
 from gossipsa.backends.install.packet_limits import lane_limit
+from gossipsa.backends.install.replay_windows import DeletedWindows
 from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.data_paths import DataPaths, NewDataPath
 from gossipsa.core.model.effects import (
@@ -94,6 +95,7 @@ class ClientInstaller:
         self._forwarding: dict[ClientId, None] = {}
         """Clients that are routed and unblocked, but not activated."""
         self._last_counters: dict[ClientId, tuple[SaCounters, ...]] = {}
+        self._deleted_windows = DeletedWindows()
 
     @property
     def called(self) -> int:
@@ -388,8 +390,10 @@ class ClientInstaller:
             )
         except KernelError:
             return
+        now_s = self._backends.runtime.now_s()
         for client, state in states.items():
-            self._last_counters[client] = counters_in(sas, state)
+            counters = self._last_counters[client] = counters_in(sas, state)
+            self._deleted_windows.note(client, counters, now_s=now_s)
 
     async def _delete_sas(self, states: States) -> Reasons:
         ids = {client: sa_ids(state) for client, state in states.items()}
@@ -441,13 +445,7 @@ class ClientInstaller:
                 raise ValueError(f"no sequence numbers are available for SPI {outbound.spi:08x}")
             limits.append(lane_limit(outbound, sent=entry.sent, last=entry.packet_limit))
             numbers.append(SetNumbers(id=outbound, sent=entry.sent))
-            numbers.append(
-                SetNumbers(
-                    id=inbound,
-                    received=entry.received,
-                    window_bitmap=entry.window_bitmap or None,
-                )
-            )
+            numbers.append(self._deleted_windows.window_for(effect.client, inbound, entry))
         return limits, numbers
 
 

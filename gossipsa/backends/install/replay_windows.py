@@ -1,4 +1,4 @@
-"""Marks sequence numbers as received in inbound SAs that are in use.
+"""Marks sequence numbers as received in inbound SAs that are in use, or that are installed again.
 
 The kernel's replay window can only be written as a whole, so a packet that arrives between reading and
 writing is forgotten and could be replayed. The SA is therefore read again afterwards. If packets arrived, the
@@ -8,16 +8,51 @@ numbers soon fall behind the window.
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 
 from gossipsa.backends.install.backends import Backends, Reasons
 from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers
+from gossipsa.core.model.effects import OutboundNumbers
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import SaCounters
 
 _GIVE_UP_S = 2.0
 _PAUSE_S = 0.005
 _WORD_BITS = 32
+_DELETED_KEPT_S = 600.0
+"""Far longer than an installation waits in the queue."""
+
+
+class DeletedWindows:
+    """Remembers what deleted SAs had received, so that they reject it as soon as they are installed again.
+
+    The core can request an installation before it has the result of the removal, for example when a client
+    answers a redirect from a new address. The window in that request is then outdated.
+    """
+
+    def __init__(self) -> None:
+        self._deleted: OrderedDict[ClientId, tuple[float, tuple[SaCounters, ...]]] = OrderedDict()
+
+    def note(self, client: ClientId, counters: tuple[SaCounters, ...], *, now_s: float) -> None:
+        """Save the final counters of a client's SAs, and forget expired ones."""
+        while self._deleted and now_s - next(iter(self._deleted.values()))[0] > _DELETED_KEPT_S:
+            self._deleted.popitem(last=False)
+        if counters:
+            self._deleted[client] = (now_s, counters)
+            self._deleted.move_to_end(client)
+
+    def window_for(self, client: ClientId, inbound: SaId, requested: OutboundNumbers) -> SetNumbers:
+        """Return the requested replay window, extended by what the deleted SA had received."""
+        received, bitmap = requested.received, requested.window_bitmap
+        _, deleted = self._deleted.get(client, (0.0, ()))
+        for last in deleted:
+            is_same_sa = (last.outbound_spi, last.inbound_spi) == (requested.outbound_spi, inbound.spi)
+            if is_same_sa and (last.received, last.window_bitmap) != (received, bitmap):
+                # Without a bitmap, every number up to `received` counts as seen.
+                received, bitmap = max(received, last.received), ()
+        return SetNumbers(id=inbound, received=received, window_bitmap=bitmap or None)
 
 
 async def close_windows(backends: Backends, changes: Mapping[ClientId, Sequence[SetNumbers]]) -> Reasons:

@@ -20,7 +20,6 @@ from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover.takeovers import Takeovers
-from gossipsa.core.model.effects import CloseWindow
 from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
@@ -364,11 +363,10 @@ class Coordinator(FailoverComponent):
         context = self._contexts.being_taken(client)
         if context is None:
             return
-        attempt, provisional = context.attempt, context.installed.provisional
-        if counters and context.state is State.ACTIVATING and provisional is not None:
-            # The SAs are being reinstalled. The new ones must reject what the old ones have received.
-            self._outbox.do(CloseWindow(client=client, state=provisional, counters=counters))
-        elif counters and attempt.with_address and self._peers.is_alive(attempt.owner):
+        attempt = context.attempt
+        # The driver carries the replay windows over to reinstalled SAs.
+        is_reinstalled = context.state is State.ACTIVATING and context.installed.provisional is not None
+        if counters and not is_reinstalled and attempt.with_address and self._peers.is_alive(attempt.owner):
             # The client's packets arrived here while this gateway held the service address, but the owner
             # keeps the client. Its replay windows must cover those packets.
             # mark: standby-counters-sent-to-owner

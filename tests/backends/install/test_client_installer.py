@@ -15,6 +15,7 @@ from gossipsa.backends.install.client_parts import (
     outbound_id,
     traffic_pairs,
 )
+from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model.effects import RouteClient, UnblockClient
 from gossipsa.core.model.inputs import (
@@ -202,6 +203,26 @@ async def test_child_without_numbers_of_its_own_is_never_installed() -> None:
 
     assert isinstance(answer, ClientFailed)
     assert bench.kernel.calls == []
+
+
+@pytest.mark.parametrize(
+    ("before_removal", "pause_s", "expected"), [(700, 0, 700), (500, 0, 500), (700, 601, 500)]
+)
+async def test_reinstalled_sa_starts_with_the_window_of_the_deleted_one(
+    autojump_clock, before_removal, pause_s, expected
+) -> None:
+    bench = Bench()
+    (client, state), other = bench.client(1), bench.client(2)
+    await bench.installer.install([install_of(client, state), install_of(*other)])
+    await bench.kernel.set_numbers([SetNumbers(id=bench.inbound(state).id, received=before_removal)])
+    await bench.remove(remove_of(client, state))
+    await trio.sleep(pause_s)
+    await bench.remove(remove_of(*other))
+
+    await bench.installer.install([install_of(client, state), install_of(*other)])
+
+    assert bench.inbound(state).received == expected
+    assert bench.inbound(other[1]).received == 500
 
 
 async def test_removed_client_loses_its_sas_before_anything_else() -> None:

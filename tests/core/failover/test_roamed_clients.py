@@ -8,7 +8,6 @@ import pytest
 
 from gossipsa.core.model.effects import (
     ActivateClient,
-    CloseWindow,
     Effect,
     InstallClient,
     RemoveClient,
@@ -112,18 +111,14 @@ def test_client_that_speaks_while_it_is_told_elsewhere_is_told_where_it_is() -> 
 
 
 def test_client_is_served_where_its_answer_came_from() -> None:
-    """A NAT may map it to another port for every gateway. What it sent before counts as received."""
+    """A NAT may map it to another port for every gateway."""
     roamed = RoamedClient(answers_from=ELSEWHERE)
-    roamed.received = (SaCounters(outbound_spi=1, inbound_spi=2, sent=0, received=9),)
     roamed.lives(for_s=4)
     first, last, activated = remotes(roamed.effects)
     assert first != last == activated == ELSEWHERE
     removed, installed = roamed.of(RemoveClient), roamed.of(InstallClient)
     assert [effect.state.ike_sa.remote for effect in removed if isinstance(effect, RemoveClient)] == [first]
     assert roamed.effects.index(removed[0]) < roamed.effects.index(installed[1])
-    (closed,) = roamed.of(CloseWindow)
-    assert isinstance(closed, CloseWindow)
-    assert closed.counters == roamed.received
 
 
 @pytest.mark.parametrize("fault", ["forged", "replayed"])
