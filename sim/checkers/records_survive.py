@@ -38,6 +38,8 @@ class _Safe:
     holders: dict[str, BootId]
     owned_ns: int
     """When the client last had an owner."""
+    first_boots: dict[str, BootId]
+    """The instances that existed when this version was first noted."""
 
 
 class RecordsSurvive(Checker):
@@ -141,10 +143,12 @@ class RecordsSurvive(Checker):
                     or name in before
                     or (name in holders and _version(holders[name]) == version)
                 ]
-            # A restarted replica has no copy yet, even if the owner does not know that.
-            found = boots | {name: boot for name, boot in before.items() if name not in holders}
+            # A replica that has started since this version appeared has no copy yet, even if the owner does
+            # not know that.
+            first_boots = known.first_boots if known is not None and known.version == version else boots
+            found = first_boots | before | {name: boots[name] for name in holders if name in boots}
             kept = {name: found[name] for name in names if name in found and name not in self._emptied}
-            self._safe[client] = _Safe(entry.client, version, kept, self.now_ns)
+            self._safe[client] = _Safe(entry.client, version, kept, self.now_ns, first_boots)
         elif known is not None and owner in known.holders:
             # The record has other replicas now, and copies beyond k are dropped.
             present = [name for name in entry.replicas if name in holders and name not in self._emptied]

@@ -151,6 +151,13 @@ RUNS = {
         "g3,c2|g1,g2,c1,c3,c4,c5 +4112; 2086 roam c1; 2543 crash g2 +2850; 4368 drain g1 +5839; 6309 weather "
         "double=5 late=30 late_ms=80 corrupt=1 +7662; 6435 oneway g3,g2 c5,c1,c2,g1,c3,g2 ike +462",
     ),
+    "replica that restarts behind a partition is not expected to have a copy": (
+        33000585,
+        "g5 c15; 0 service lan; 0 stall g1 +633; 1531 weather loss=20 double=15 late_ms=80 corrupt=1 +3800; "
+        "1759 interrupt any renumber 1 crash +627; 2578 suspend g5 +2548; 2867 rekey c1 ike; 3472 cutoff g1 "
+        "mesh +6651; 3475 oneway g3,g4,g2 c3,c1,g1,g5,c2,g3,g2 all +7705; 3881 crash g3 +8255; 4088 "
+        "interrupt any install 1 kill +1028; 8556 crash g1 +7899",
+    ),
 }
 
 
