@@ -21,6 +21,7 @@ from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 from gossipsa.status import ClientStatus
+from sim.habits import REFUSING_REKEYS
 from sim.ike_session import IkeSession
 from sim.kernel import SimulatedKernel
 from sim.negotiation import refusal_of
@@ -138,6 +139,8 @@ class Client:
         sealed = self.kernel.seal_outbound(self._inner, payload)
         if sealed is not None:
             self._world.send_from_client(self, sealed.packet, self.gateway, is_ike=False)
+        elif self.session.quirks & REFUSING_REKEYS:
+            self.session.create_missing_child()
 
     # The `SessionOwner` interface.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
@@ -26,7 +26,7 @@ from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from sim.client import Client
 from sim.driver import Driver
-from sim.habits import draw_habits
+from sim.habits import Quirk, draw_habits
 from sim.host import Host
 from sim.mesh_authority import START_S, MeshAuthority
 from sim.network import Network, Traffic, Weather
@@ -81,6 +81,8 @@ class ClusterSettings:
     """The share of clients that are sites, with a network behind them and no virtual IP."""
     connections_a_peer: int = 1
     """If above 1, groups of this many clients are one site, with one identity and several IKE_SAs."""
+    quirks: tuple[tuple[str, Quirk], ...] = ()
+    """Pairs of a client's name and one of its quirks."""
     rekey_interval_ns: int | None = None
     """The interval between a client's rekeys, every third of which is of the IKE_SA; None for never."""
     connect_after_ns: int = 300 * MILLISECOND_NS
@@ -201,6 +203,7 @@ class Cluster:
             sites=self.settings.sites,
             connections_a_peer=self.settings.connections_a_peer,
         )
+        habits = replace(habits, quirks=frozenset(each for of, each in self.settings.quirks if of == name))
         state = gateway.ike_daemon.connect(
             name,
             local=Endpoint(self.address_of(gateway), IKE_PORT),
@@ -215,6 +218,7 @@ class Cluster:
         self._put_at(client, endpoint.address)
         self.observe(ClientConnected(client=name, gateway=gateway.name))
         client.asks = habits.asks
+        client.session.quirks = habits.quirks
         self._generate_traffic(client)
         return client
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 from ipaddress import IPv4Address
 from random import Random
 
@@ -13,6 +14,22 @@ _HOSTS = IPv4Address("10.96.0.0")
 _NETWORKS = IPv4Address("10.200.0.0")
 _SHARED_NETWORKS = IPv4Address("10.240.0.0")
 _NETWORK_ADDRESSES = 256
+
+
+class Quirk(StrEnum):
+    """A way in which a client differs from strongSwan."""
+
+    WINDOWS = "windows"
+    """Like `NO_REKEY`, and the gateway recognises it as Windows behind a NAT."""
+    NO_REKEY = "no-rekey"
+    """Refuses the gateway's CHILD_SA rekeys. Creates a new CHILD_SA if it has none for a packet."""
+    BUSY_ROAMING = "busy-roaming"
+    """Answers requests with TEMPORARY_FAILURE while its own address update is unanswered, like Android."""
+    NO_COOKIE = "no-cookie"
+    """Answers an address update with neither COOKIE2 nor NAT detection, like Android 11."""
+
+
+REFUSING_REKEYS = frozenset({Quirk.WINDOWS, Quirk.NO_REKEY})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,6 +44,7 @@ class Habits:
     """None for a site."""
     behind: tuple[TrafficSelector, ...]
     """The client's traffic selectors. The first is unique to this client."""
+    quirks: frozenset[Quirk] = frozenset()
 
 
 def draw_habits(

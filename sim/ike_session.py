@@ -27,6 +27,7 @@ from gossipsa.ikev2.registry import ExchangeType, NotifyType, PayloadType, Proto
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
 from sim import negotiation
+from sim.habits import REFUSING_REKEYS, Quirk
 from sim.virtual_clock import MILLISECOND_NS, Scheduled, VirtualClock
 
 _RETRANSMISSION_NS = 1_000 * MILLISECOND_NS
@@ -84,6 +85,7 @@ class _Request:
     complete: Callable[[Message], None]
     is_rekey: bool = False
     deletes_child: bool = False
+    updates_addresses: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
@@ -115,6 +117,7 @@ class IkeSession:
     ) -> None:
         self.state = state
         self.is_passive = is_passive
+        self.quirks: frozenset[Quirk] = frozenset()
         self._owner = owner
         self._clock = clock
         self._random = random
@@ -156,6 +159,16 @@ class IkeSession:
         old = self._child(outbound_spi)
         if old is not None:
             self._ask_for_child(old, is_rekey=True)
+
+    def delete_child(self, outbound_spi: int) -> None:
+        """Delete a CHILD_SA without replacing it."""
+        if (child := self._child(outbound_spi)) is not None:
+            self._delete_child(child)
+
+    def create_missing_child(self) -> None:
+        """Request a CHILD_SA if there is none, unless another request is in flight."""
+        if not self.state.children and self._in_flight is None and self._pattern is not None:
+            self._ask_for_child(self._pattern, is_rekey=False)
 
     def _ask_for_child(self, pattern: ChildSa, *, is_rekey: bool) -> None:
         """Request a CHILD_SA with the selectors of `pattern`, which it replaces if `is_rekey`."""
@@ -253,6 +266,7 @@ class IkeSession:
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
                 build=lambda: (update_sa_addresses(),),
+                updates_addresses=True,
                 complete=lambda _: self._report(),
             )
         )
@@ -370,6 +384,9 @@ class IkeSession:
         self._owner.send_ike(answer, source)
 
     def _answer(self, message: Message, source: Endpoint) -> tuple[Payload, ...] | None:
+        is_roaming = self._in_flight is not None and self._in_flight.request.updates_addresses
+        if is_roaming and Quirk.BUSY_ROAMING in self.quirks:
+            return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         if message.exchange == ExchangeType.INFORMATIONAL:
             return self._answer_informational(message, source)
         if message.exchange != ExchangeType.CREATE_CHILD_SA:
@@ -405,6 +422,8 @@ class IkeSession:
                     if removed is not None:
                         own_spi = removed.inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")
                         answer.append(Delete(protocol=ProtocolId.ESP, spis=(own_spi,)))
+        if Quirk.NO_COOKIE in self.quirks:
+            return tuple(payload for payload in answer if not isinstance(payload, Notify))
         return tuple(answer)
 
     def _answer_child(self, message: Message) -> tuple[Payload, ...]:
@@ -417,6 +436,8 @@ class IkeSession:
         spi = negotiation.body_of(message.payloads, PayloadType.SA)
         if old is None or len(spi) != negotiation.ESP_SPI_BYTES:
             return (Notify(type=NotifyType.CHILD_SA_NOT_FOUND),)
+        if is_rekey and self.quirks & REFUSING_REKEYS:
+            return (Notify(type=NotifyType.NO_PROPOSAL_CHOSEN),)
         nonce_r = negotiation.new_nonce(self._random)
         child = negotiation.rekeyed_child(
             old,

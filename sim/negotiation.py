@@ -16,6 +16,7 @@ import msgspec
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import Message, encode_message
+from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.payloads import Payload, RawPayload
 from gossipsa.ikev2.registry import (
@@ -28,13 +29,14 @@ from gossipsa.ikev2.registry import (
 )
 from gossipsa.ipsec.security_association import ChildSa, ClientState, Identity, IkeSa, IkeSpis, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from sim.habits import Habits
+from sim.habits import Habits, Quirk
 
 ESP_SPI_BYTES = 4
 IKE_SPI_BYTES = 8
 _NONCE_BYTES = 32
 _KEY_BITS = 128
 _KEY_ID = 11
+_EXT_MS_WINDOWS = 1 << 6
 
 
 _EVERYTHING = TrafficSelector(
@@ -78,6 +80,10 @@ def new_client_state(
         message_id_responder=2,
         established=True,
     )
+    if Quirk.WINDOWS in habits.quirks:
+        ike_sa = msgspec.structs.replace(
+            ike_sa, extensions=_EXT_MS_WINDOWS, conditions=NatCondition.CLIENT_BEHIND_NAT.value
+        )
     child = ChildSa(
         ike_spis=spis,
         name="net",
