@@ -109,7 +109,9 @@ def _leave_out_gateway(root: Path) -> None:
     """Remove what only gateways need: their systemd units and their log rotation."""
     shutil.rmtree(root / "etc/logrotate.d")
     for unit in (root / UNITS).iterdir():
-        if unit.name != "gossipsa-client.service":
+        if unit.is_dir():
+            shutil.rmtree(unit)
+        elif unit.name != "gossipsa-client.service":
             unit.unlink()
     for name in (f"{DOCS}/copyright", f"{DOCS}/changelog.gz", f"{OVERRIDES}/gossipsa"):
         (root / name).unlink()
@@ -160,6 +162,9 @@ def _place_files(root: Path) -> None:
         unit.rename(units / unit.name)
     # The manual links to this one, so the example stays.
     shutil.copy(docs / "examples/addresses/gossipsa-addresses.service", units)
+    for name in ("strongswan", "strongswan-starter"):
+        (units / f"{name}.service.d").mkdir()
+        shutil.copy(docs / "examples/gossipsa-drain.conf", units / f"{name}.service.d")
     shutil.copytree(SKELETON / "root", root, dirs_exist_ok=True)
     (root / "usr/bin/gossipsa").chmod(0o755)
     (root / "etc/gossipsa").mkdir(parents=True)

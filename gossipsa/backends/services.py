@@ -17,6 +17,7 @@ _GUARD_UNIT = "gossipsa-ha-guard.service"
 """The socket unit starts it. Enabled, it also guards the HA link while gossipsa is disabled."""
 _RUNNING = Path("/run/systemd/system")
 _TIMEOUT_S = 60
+_REBOOT_TARGETS = ("reboot.target", "kexec.target", "soft-reboot.target")
 
 
 def has_systemd(unit: str) -> bool:
@@ -27,6 +28,27 @@ def has_systemd(unit: str) -> bool:
 def unit_that_runs(units: Sequence[str]) -> str | None:
     """Return the first active unit, if any."""
     return next((unit for unit in units if _systemctl("is-active", unit).returncode == 0), None)
+
+
+def is_charon_restarting() -> bool:
+    """Return True if systemd is restarting charon's unit, or rebooting the host."""
+    return _will_start(*CHARON_UNITS, *_REBOOT_TARGETS)
+
+
+def is_gossipsa_expected() -> bool:
+    """Return True if systemd runs the daemon, or is about to start it."""
+    unit = GOSSIPSA_UNITS[1]
+    return _will_start(unit) or unit_property(unit, "ActiveState") in ("active", "activating", "reloading")
+
+
+def unit_property(unit: str, name: str) -> str:
+    """Return a property of a unit as systemd has loaded it; empty if it is not set or cannot be read."""
+    return _systemctl("show", "--value", f"--property={name}", unit).stdout.strip()
+
+
+def _will_start(*units: str) -> bool:
+    jobs = _systemctl("list-jobs", "--no-legend", "--full", *units).stdout
+    return not {"start", "restart"}.isdisjoint(jobs.split())
 
 
 def start_gossipsa() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from gossipsa.cli._stop_hook import drain_for_stop
 from gossipsa.cli.asking import add_config, ask, ask_summary
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.model.ineligible_reasons import summarise
@@ -21,7 +22,7 @@ _POLLS_BEFORE = 4
 _TIMEOUT_S = 60.0
 """About twenty times as long as the daemon needs to find that a client ignores the redirect."""
 _REMAINING_NAMED_MAX = 5
-_AUTOMATIC_REASONS = (DrainReason.IKE_DAEMON_MISSING.value, DrainReason.TRACK_FAILED.value)
+_AUTOMATIC_REASONS = tuple(each.value for each in DrainReason if each is not DrainReason.OPERATOR)
 
 
 class Progress(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,6 +54,12 @@ def add_drain(parser: argparse.ArgumentParser) -> None:
         metavar="SECONDS",
         help=f"with --wait, fail if no client has moved for this long (default: {_TIMEOUT_S:g})",
     )
+    parser.add_argument(
+        "--for-stop",
+        action="store_true",
+        help="drain until charon has restarted, and wait at most `gateway.drain_on_stop_ms`; strongSwan's "
+        "unit runs this before it stops",
+    )
     parser.set_defaults(command=_drain)
 
 
@@ -69,6 +76,14 @@ def _add_json(parser: argparse.ArgumentParser) -> None:
 
 
 def _drain(options: argparse.Namespace) -> None:
+    if options.for_stop:
+        if options.until_restart or options.timeout != _TIMEOUT_S:
+            raise GossipsaError(
+                "--for-stop takes neither --until-restart nor --timeout. Its drain ends when charon "
+                "restarts, and `[gateway] drain_on_stop_ms` is its time limit"
+            )
+        drain_for_stop(options.config, as_json=options.json)
+        return
     # An older daemon refuses a field that it does not know.
     ask(options.config, "drain", **({"until_restart": True} if options.until_restart else {}))
     if options.wait:

@@ -9,6 +9,14 @@ from __future__ import annotations
 
 from enum import Enum
 
+from gossipsa.core.model.inputs import Input
+
+
+class StopDrainRequested(Input, frozen=True):
+    """The IKE daemon is about to be stopped. With `draining` false, that drain has ended."""
+
+    draining: bool
+
 
 class DrainReason(Enum):
     """Why a gateway is drained."""
@@ -16,6 +24,7 @@ class DrainReason(Enum):
     OPERATOR = "requested by the operator"
     IKE_DAEMON_MISSING = "the IKE daemon is down"
     TRACK_FAILED = "a tracked check has failed"
+    STOPPING = "strongSwan is being stopped or restarted"
 
 
 class Drain:
@@ -38,6 +47,10 @@ class Drain:
     def drain(self, *, draining: bool) -> None:
         """Record the operator's request to start or stop draining."""
         self._set(DrainReason.OPERATOR, applies=draining)
+
+    def drain_for_stop(self, *, draining: bool) -> None:
+        """Record `StopDrainRequested`. An operator's drain neither ends it nor ends with it."""
+        self._set(DrainReason.STOPPING, applies=draining)
 
     def track(self, *, has_failed: bool) -> None:
         """Record the decision of `Tracker`. It leaves the other reasons as they are."""

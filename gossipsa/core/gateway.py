@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 
 from gossipsa.core.clients import Clients
-from gossipsa.core.drain import Drain
+from gossipsa.core.drain import Drain, StopDrainRequested
 from gossipsa.core.first_contact import FirstContact, is_unsealed
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
@@ -27,7 +27,7 @@ from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, OwnedClientChanged, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replica_set import ReplicaSet
@@ -42,7 +42,7 @@ from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.timers import earliest
 from gossipsa.core.tracking import Tracker
-from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.identifiers import BootId, ClientId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
@@ -126,6 +126,8 @@ class Gateway:
         replicator = Replicator(
             me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
         )
+        self._is_released = replicator.is_released
+        self._released_in_drain: set[ClientId] = set()
         given_keys = GivenKeys(keyring=keyring, entropy=entropy)
         self._replica_set = ReplicaSet(
             copies=settings.replication.replicas,
@@ -286,6 +288,12 @@ class Gateway:
             if isinstance(effect, Report):
                 self._counts[effect.event] += effect.count
                 self.inspection.note(effect, now_ns=now_ns)
+            elif (
+                isinstance(effect, OwnedClientChanged)
+                and self._drain_state.reasons
+                and self._is_released(effect.client)
+            ):
+                self._released_in_drain.add(effect.client)
         return tuple(effects)
 
     def next_deadline_ns(self) -> int | None:
@@ -317,6 +325,14 @@ class Gateway:
     def short_of_copies(self) -> int:
         """How many own clients have fewer acknowledged copies than they should have."""
         return self._clients.short_of_copies
+
+    @property
+    def unconfirmed_moves(self) -> int:
+        """How many clients were released in the current drain, and have no known new owner.
+
+        They are counted only for a driver that handles `OwnedClientChanged`.
+        """
+        return sum(map(self._is_released, self._released_in_drain))
 
     @property
     def is_goodbye_heard(self) -> bool:
@@ -363,6 +379,10 @@ class Gateway:
             case inputs.DrainRequested(draining=draining):
                 self._drain_state.drain(draining=draining)
                 self._apply_drain_state(now_ns)
+            case StopDrainRequested(draining=draining):
+                self._drain_state.drain_for_stop(draining=draining)
+                self._apply_drain_state(now_ns)
+                self._clients.service_addresses.review_now(now_ns=now_ns)
             case inputs.TrackResults():
                 self._is_tracking = self._is_tracking_due = True
                 self._tracker.take(event, now_ns=now_ns)
@@ -497,6 +517,7 @@ class Gateway:
         """Start or stop draining if the reasons have changed, and announce that to the mesh."""
         reasons = self._drain_state.reasons
         if self._own_metadata.drain(draining=bool(reasons)):
+            self._released_in_drain.clear()
             self._outbox.report(
                 "draining" if reasons else "undrained", detail=", ".join(reason.value for reason in reasons)
             )

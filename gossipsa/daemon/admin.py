@@ -88,6 +88,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The value of an attachment, as base64."""
     targets: tuple[str, ...] = ()
     """Addresses, or addresses with a TCP port, instead of each gateway's `[verify] targets`."""
+    restarting: bool = False
+    """If true, strongSwan will start again, so gateways that stop meanwhile wait for this one."""
 
 
 _QUESTIONS = frozenset(
@@ -124,6 +126,8 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """Handles `watch` and attachments; None if unsupported."""
     verify: Callable[[Sequence[str], str | None], Awaitable[object]] | None = None
     """Takes targets and an owner, and runs the drills. Raises GossipsaError."""
+    drain_for_stop: Callable[[bool], object] | None = None
+    """Takes `Request.restarting`, and returns the progress of the drain before a stop."""
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
@@ -193,6 +197,8 @@ class AdminRequests:
                 await self._actions.address(request.address or "", request.action or "", request.to or "")
             case "drain" if request.until_restart and self._actions.drain_until_restart is not None:
                 await self._actions.drain_until_restart()
+            case "drain-for-stop" if self._actions.drain_for_stop is not None:
+                return self._actions.drain_for_stop(request.restarting)
             case "verify" if self._actions.verify is not None:
                 return await self._actions.verify(request.targets, request.about)
             case "drain" | "undrain":

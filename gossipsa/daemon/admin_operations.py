@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from gossipsa.daemon._drain_progress import StopProgress
 from gossipsa.daemon.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.examination import Examination
 from gossipsa.status import GatewayStatus, Rehearsal, Unserved, Verification
@@ -46,6 +47,11 @@ OPERATIONS = {
     "address": Operation("Moves, pins or unpins a service address.", ("address", "action", "to")),
     "drain": Operation(
         "Starts moving all clients to other gateways, and stops taking clients over.", ("until_restart",)
+    ),
+    "drain-for-stop": Operation(
+        "Drains the gateway until charon has restarted. Repeat the request until the answer has `done`.",
+        ("restarting",),
+        StopProgress,
     ),
     "undrain": Operation("Ends a drain."),
     "leave": Operation("Leaves the mesh and stops the daemon."),

@@ -27,6 +27,7 @@ from gossipsa.core.model.settings import (
     TakeoverSettings,
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
+from gossipsa.daemon._drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon.state_files import newest_identity, newest_trust_list
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -47,6 +48,7 @@ STATE_DIRECTORY = Path("/var/lib/gossipsa")
 IKE_PORT = 500
 IKE_NAT_PORT = 4500
 
+_DRAIN_ON_STOP_MS = 60_000
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
 _DEFAULT_MEANS = AddressBackendSettings()
@@ -158,6 +160,10 @@ class Configuration:
     """The failover drills of this gateway's clients."""
     radius: RadiusSettings = _DEFAULT_RADIUS
     """How RADIUS sessions continue after a move."""
+    drain_on_stop_s: float = _DRAIN_ON_STOP_MS / _MS_PER_S
+    """How long a shutdown, or a stop or restart of strongSwan's unit, may wait for clients and service
+    addresses to move to other gateways; at most 80 s. With 0, nothing is moved, and charon disconnects its
+    clients."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.
@@ -195,6 +201,9 @@ def load_configuration(file: Path) -> Configuration:
     identity_file = gateway.take_path("identity_file", IDENTITY_FILE)
     state_directory = gateway.take_path("state_directory", STATE_DIRECTORY)
     leave_on_stop = gateway.take("leave_on_stop", bool, True)
+    drain_on_stop_ms = gateway.take_number(
+        "drain_on_stop_ms", _DRAIN_ON_STOP_MS, lowest=0, highest=STOP_LIMIT_MAX_S * _MS_PER_S
+    )
     mesh = top.take_table("mesh")
     trust_file = mesh.take_path("trust_file", TRUST_FILE)
     seeds, seed_names = take_seeds(mesh, most=SEEDS_MAX)
@@ -275,6 +284,7 @@ def load_configuration(file: Path) -> Configuration:
         trust_file=trust_file,
         state_directory=state_directory,
         leave_on_stop=leave_on_stop,
+        drain_on_stop_s=drain_on_stop_ms / _MS_PER_S,
         charon=charon,
         xfrm=xfrm,
         finds_ike_addresses=finds_addresses,

@@ -46,6 +46,7 @@ KEYS: dict[str, dict[str, Source]] = {
         "state_directory": Source(Configuration, "state_directory"),
         "capacity": Source(GatewaySettings, "capacity"),
         "leave_on_stop": Source(Configuration, "leave_on_stop"),
+        "drain_on_stop_ms": Source(Configuration, "drain_on_stop_s"),
     },
     "mesh": {
         "seeds": Source(GatewaySettings, "seeds"),

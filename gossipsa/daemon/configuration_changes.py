@@ -29,6 +29,7 @@ _PLACES = {
     "trust_file": "mesh.trust_file",
     "state_directory": "gateway.state_directory",
     "leave_on_stop": "gateway.leave_on_stop",
+    "drain_on_stop_s": "gateway.drain_on_stop_ms",
     "charon": "ike",
     "xfrm": "kernel",
     "finds_ike_addresses": "ike.addresses",

@@ -110,6 +110,7 @@ class Reloader:
             seed_names=wanted.seed_names,
             public_ike_addresses=public,
             leave_on_stop=wanted.leave_on_stop,
+            drain_on_stop_s=wanted.drain_on_stop_s,
             log=wanted.log,
             metrics_listen=wanted.metrics_listen,
             track=wanted.track,

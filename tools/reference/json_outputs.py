@@ -206,7 +206,8 @@ OUTPUTS = {
     "rehearse --for-real": Output(_OBJECT, RealRehearsal),
     "verify": Output(_OBJECT, Verification),
     "drain": Output(
-        "Prints one object on one line. With `--wait`, another line follows whenever `clients` changes.",
+        "Prints one object on one line. With `--wait`, another line follows whenever `clients` changes. "
+        "With `--for-stop`, each line is a [stop progress](#stop-progress) instead.",
         Progress,
     ),
     "undrain": Output("Prints one object on one line.", Progress),

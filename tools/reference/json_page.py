@@ -15,6 +15,7 @@ from gossipsa import client_events, examination, status
 from gossipsa.cli.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.daemon._drain_progress import StopProgress
 from gossipsa.daemon.admin import REQUEST_BYTES_MAX, Request
 from gossipsa.daemon.admin_operations import OPERATIONS, Operation
 from gossipsa.daemon.event_log import EventLine
@@ -90,6 +91,7 @@ ADMIN_OBJECTS: dict[type, str] = {
     client_events.Changed: "Changed line",
     client_events.Left: "Left line",
     client_events.Client: "Watched client",
+    StopProgress: "Stop progress",
     MeshAnswer: "Mesh answer",
     Found: "Search result",
     status.ClientExplanation: "Client report",
