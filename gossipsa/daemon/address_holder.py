@@ -12,6 +12,7 @@ from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model.effects import AddressEffect, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
 from gossipsa.core.model.settings import AddressSettings
+from gossipsa.daemon._move_guards import MoveGuards
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
@@ -43,6 +44,7 @@ class AddressHolder:
         pinned: the addresses that the operator pinned during an earlier instance.
         flows_written: returns once the NAT entries that use these addresses are in the kernel.
         is_in_one_place: see `AddressesThere`.
+        guards: keeps the traffic that an address attracts from leaving unencrypted.
     """
 
     def __init__(
@@ -58,7 +60,9 @@ class AddressHolder:
         counts: Counts | None = None,
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
         is_in_one_place: bool = False,
+        guards: MoveGuards | None = None,
     ) -> None:
+        self._guards = guards
         self._is_in_one_place = is_in_one_place
         self._flows_written = flows_written
         self._counts = counts or Counts()
@@ -90,6 +94,8 @@ class AddressHolder:
         for address, counter in found.items():
             # The same epoch that the core assigns to an address that it did not add.
             self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
+            if self._guards is not None:
+                self._guards.address_found(address)
         await self._tell(
             AddressesThere(
                 addresses=tuple(found),
@@ -146,6 +152,8 @@ class AddressHolder:
                 if isinstance(effect, TakeAddress):
                     if self._flows_written is not None:
                         await self._flows_written([address])
+                    if self._guards is not None:
+                        await self._guards.address_arrives(address)
                     await self._means.take(address, effect.epoch)
                     self._held[address] = effect
                     nursery.start_soon(self._announce, address)
@@ -156,6 +164,8 @@ class AddressHolder:
                     answer = AddressLeft(address=address)
             except GossipsaError as error:
                 answer = AddressFailed(address=address, reason=str(error))
+            if self._guards is not None and address not in self._held:
+                self._guards.address_left(address)
             await self._tell(answer)
         del self._busy[address]
         self._changed.set()

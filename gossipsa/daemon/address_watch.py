@@ -17,6 +17,7 @@ from gossipsa.core.model.inputs import (
     Input,
     MeshAddressFound,
 )
+from gossipsa.daemon._move_guards import MoveGuards
 from gossipsa.daemon.address_holder import AddressHolder
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.counts import Counts
@@ -33,7 +34,7 @@ class AddressWatch:
 
     Args:
         tell: passes an input to the core; may block.
-        flows_written: see `AddressHolder`.
+        flows_written, guards: see `AddressHolder`.
     """
 
     def __init__(
@@ -44,7 +45,9 @@ class AddressWatch:
         tell: Callable[[Input], Awaitable[None]],
         counts: Counts | None = None,
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
+        guards: MoveGuards | None = None,
     ) -> None:
+        self._guards = guards
         self._flows_written = flows_written
         self._counts = counts
         mesh = self._advertised = configuration.gateway.mesh_endpoint.address
@@ -127,6 +130,7 @@ class AddressWatch:
             tell=self._tell,
             counts=self._counts,
             flows_written=self._flows_written,
+            guards=self._guards,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

@@ -90,6 +90,13 @@ def test_what_a_network_needs_is_no_clear_text(packet: bytes) -> None:
 
 
 @pytest.mark.lab
+def test_moving_address_sends_nothing_in_the_clear(run_scenario: RunScenario) -> None:
+    findings = run_scenario("address_clear_text", timeout_s=240)
+    assert findings["clear_text"] == []
+    assert "".join(findings["holders"]) in ("abab", "abac")
+
+
+@pytest.mark.lab
 def test_packets_of_a_client_without_policies_are_seen(run_scenario: RunScenario) -> None:
     findings = run_scenario("leaking_client", timeout_s=90)
     ping = f"{findings['client']} > {topology.SERVER_ADDRESS} protocol 1"

@@ -9,7 +9,7 @@ The simulator runs these procedures with faults between the steps: see `sim/inst
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Protocol
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
@@ -76,6 +76,9 @@ class ClientInstaller:
     """Carries out batches of effects. A batch has one kind of effect and names each client once.
 
     Activation and removal have two parts each, so that the kernel's part never waits for the IKE daemon.
+
+    Args:
+        before_removal: awaited with clients that are blocked and still have their policies.
     """
 
     def __init__(
@@ -85,7 +88,9 @@ class ClientInstaller:
         report: Callable[[Report], None],
         guards: ClientGuards | None = None,
         data_paths: DataPaths | None = None,
+        before_removal: Callable[[States], Awaitable[None]] | None = None,
     ) -> None:
+        self._before_removal = before_removal
         self._backends = backends
         self._guards = guards
         self._report = report
@@ -412,6 +417,8 @@ class ClientInstaller:
             own: clients whose home is this gateway. Their guards do not expire.
         """
         backends = self._backends
+        if self._before_removal is not None:
+            await self._before_removal(states)
         unguarded = await backends.guard_departing(only(states, own), lasting=True)
         unguarded |= await backends.guard_departing(without(states, own), lasting=False)
         reasons, strangers = await backends.forget(states)

@@ -156,7 +156,7 @@ class Connections(FailoverComponent):
         """
         if known is None or known.epoch != record.epoch or known.peer_keys != peer_keys(record.state):
             self.route_generations.note(record, now_ns=now_ns)
-            self._note_networks(record)
+        self._note_networks(record)
         for context in tuple(self.served_here(record)):
             # mark: same-connection-two-ids
             is_same = record.state.shares_ike_sa(context.record.state)
@@ -249,7 +249,9 @@ class Connections(FailoverComponent):
 
     def _note_networks(self, record: ClientRecord) -> None:
         owner = GatewayInstance(record.owner, record.epoch.boot)
-        self._outbox.do(NoteClientNetworks(home=record.home, owner=owner, state=record.state))
+        self._outbox.do(
+            NoteClientNetworks(home=record.home, owner=owner, state=record.state, client=record.client)
+        )
 
     def _note_other_connections(self, context: ClientContext, others: tuple[ClientRecord, ...]) -> None:
         """Remember, once, which other connections of the peer existed when this client arrived."""

@@ -239,7 +239,7 @@ class RouteClient(Effect, frozen=True):
 
 
 class NoteClientNetworks(Effect, frozen=True):
-    """A record that this gateway owns or replicates has a new owner or new networks. Never answered.
+    """A record that this gateway owns or replicates is new or has changed. Never answered.
 
     It precedes the client's installation, so that the driver can guard the traffic between the clients of
     one home gateway.
@@ -248,6 +248,7 @@ class NoteClientNetworks(Effect, frozen=True):
     home: GatewayName
     owner: GatewayInstance
     state: ClientState
+    client: ClientId | None = None
 
 
 class OwnershipCause(Enum):

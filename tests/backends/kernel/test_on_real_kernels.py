@@ -23,6 +23,7 @@ TESTS = [
     "tests/backends/kernel/xfrm/test_real_policies.py",
     "tests/backends/kernel/xfrm/test_real_route_metrics.py",
     "tests/backends/kernel/xfrm/test_real_guard_tables.py",
+    "tests/backends/kernel/xfrm/test_real_move_guards.py",
     "tests/backends/kernel/xfrm/test_real_interfaces.py",
     "tests/backends/kernel/xfrm/test_real_associations.py",
     "tests/backends/kernel/xfrm/test_real_own_clients.py",

@@ -23,6 +23,7 @@ from gossipsa.backends.kernel.backend import (
     SetPacketLimit,
 )
 from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.data_paths import XfrmDataPaths
@@ -133,6 +134,7 @@ class XfrmKernel:
     Attributes:
         counters: lost events and other failures, for metrics.
         departure_routes: the guards of clients that have moved away.
+        absence_guards: the guards of clients whose traffic is here without their SAs.
         data_paths: installs clients ahead of the IKE daemon.
     """
 
@@ -159,6 +161,7 @@ class XfrmKernel:
         self._guard_tables = GuardTables(route)
         self._ike_routes = IkeRoutes(route, table=settings.ike_routing_table)
         self.departure_routes = DepartureRoutes(self._guard_tables, self._ike_routes)
+        self.absence_guards = AbsenceGuards(xfrm, self._guard_tables, self._ike_routes, left=left)
         self._policies = Policies(
             xfrm, priority=settings.block_priority, interface_ids=settings.interface_ids, left=left
         )

@@ -51,7 +51,10 @@ BLOCK_USER = 0x67737061
 GUARD_USER = 0x67737067
 """The `user` value in the selectors of guards (see `guards`): "gspg"."""
 
-_OWN_USERS = frozenset({BLOCK_USER, GUARD_USER})
+ABSENCE_USER = 0x67737077
+"""The `user` value in the selectors of `_absence_guards`: "gspw"."""
+
+_OWN_USERS = frozenset({BLOCK_USER, GUARD_USER, ABSENCE_USER})
 _USER = struct.Struct("=I")
 _USER_OFFSET = SELECTOR.size - _USER.size
 _INFO_BYTES = UserPolicyInfoField.layout.size
