@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 
 from tests.lab import kernel, scenario_job, systems
+from tests.lab.acceptance.job import build_package
+from tests.lab.debian_root import cache, locked
 from tests.lab.run import SCENARIOS
 
 pytest.register_assert_rewrite("tests.lab.takeover_tests")
@@ -83,6 +85,22 @@ def run_scenario(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
         return found
 
     return run
+
+
+@pytest.fixture(scope="session")
+def package_for(tmp_path_factory):
+    """Return a function that builds the Debian package for a system, once a session."""
+    built = {}
+
+    def package_for(system):
+        if system.name not in built:
+            cache().mkdir(parents=True, exist_ok=True)
+            # Two builds at once would disturb each other in the checkout.
+            with locked(cache() / "package.lock"):
+                built[system.name] = build_package(system, tmp_path_factory.mktemp("package"))
+        return built[system.name]
+
+    return package_for
 
 
 class ScenarioFailedError(Exception):

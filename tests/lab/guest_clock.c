@@ -3,9 +3,14 @@
  * There a call costs some 80 microseconds, and a daemon looks at the clock several times for each packet: it
  * would spend most of its time on that. The processor's counter is held against the kernel's clock again and
  * again, and never trusted for longer than an eighth of the time over which the two were compared.
+ *
+ * A host of the acceptance lab has a file with the seconds by which its wall clock differs from the kernel's.
  */
 #define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
 #include <stdint.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
@@ -22,6 +27,20 @@ struct comparison {
 };
 
 static __thread struct comparison comparisons[2];
+static const volatile int64_t *offset_s;
+
+__attribute__((constructor)) static void map_offset(void)
+{
+    int saved = errno, file = open("/etc/lab-clock-offset", O_RDONLY);
+
+    if (file >= 0) {
+        void *mapped = mmap(NULL, sizeof *offset_s, PROT_READ, MAP_SHARED, file, 0);
+        if (mapped != MAP_FAILED)
+            offset_s = mapped;
+        close(file);
+    }
+    errno = saved;
+}
 
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
@@ -52,7 +71,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     if (clock == CLOCK_MONOTONIC && ns < known->told_ns)
         ns = known->told_ns;
     known->told_ns = ns;
-    now->tv_sec = ns / SECOND;
+    now->tv_sec = ns / SECOND + (clock == CLOCK_REALTIME && offset_s ? *offset_s : 0);
     now->tv_nsec = ns % SECOND;
     return 0;
 }
@@ -66,4 +85,13 @@ int gettimeofday(struct timeval *restrict now, void *restrict zone)
     now->tv_sec = precise.tv_sec;
     now->tv_usec = precise.tv_nsec / 1000;
     return result;
+}
+
+time_t time(time_t *now)
+{
+    time_t seconds = syscall(SYS_time, NULL) + (offset_s ? *offset_s : 0);
+
+    if (now)
+        *now = seconds;
+    return seconds;
 }

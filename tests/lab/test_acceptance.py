@@ -11,9 +11,8 @@ import pytest
 
 from tests.lab import kernel, systems
 from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE, SWITCH_OVER
-from tests.lab.acceptance.job import build_package, run_drill
+from tests.lab.acceptance.job import run_drill
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
-from tests.lab.debian_root import cache, locked
 
 pytestmark = pytest.mark.lab
 
@@ -30,20 +29,6 @@ def _drill(deployment, system):
     return pytest.param((deployment, system), id=name, marks=marks)
 
 
-@pytest.fixture(scope="session")
-def package_for(tmp_path_factory):
-    built = {}
-
-    def package_for(system):
-        if system.name not in built:
-            # Two builds at once would disturb each other in the checkout.
-            with locked(cache() / "package.lock"):
-                built[system.name] = build_package(system, tmp_path_factory.mktemp("package"))
-        return built[system.name]
-
-    return package_for
-
-
 @pytest.fixture(
     scope="module", params=[_drill(each, system) for system in systems.chosen() for each in DEPLOYMENTS]
 )
@@ -54,7 +39,6 @@ def found(request, package_for, tmp_path_factory):
     name = f"acceptance-{deployment}-{system.name}"
     kept = os.environ.get("GOSSIPSA_LAB_RESULTS")
     results = Path(kept).resolve() / name if kept else tmp_path_factory.mktemp(name)
-    cache().mkdir(parents=True, exist_ok=True)
     done = run_drill(deployment, system=system, package=package_for(system), results=results)
     assert done.exit_status == 0, f"logs are in {results}\n{done.console[-8000:]}"
     findings = json.loads((results / FINDINGS_FILE).read_text())

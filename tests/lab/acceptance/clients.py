@@ -1,5 +1,6 @@
 """Stock strongSwan clients, each on a host of its own behind one access router."""
 
+import contextlib
 import dataclasses
 import shutil
 from collections.abc import Sequence
@@ -93,13 +94,17 @@ class Client:
     def use_later_server(self) -> None:
         """Change to the address that the page tells clients to use, if that is a new one."""
 
-    def connect(self) -> bool:
+    def disconnect(self) -> None:
+        """End its IKE_SAs, including an attempt to connect."""
+        with contextlib.suppress(ViciError), self.vici() as vici:
+            vici.request("terminate", {"ike": "vpn", "force": "yes", "timeout": 1000})
+
+    def connect(self, *, timeout_ms: int = 15_000) -> bool:
         """Try once to connect, as a user who presses the button."""
+        self.disconnect()
         try:
             with self.vici() as vici:
-                if self.session():
-                    vici.request("terminate", {"ike": "vpn", "force": "yes", "timeout": 1000})
-                vici.request("initiate", {"ike": "vpn", "child": "net", "timeout": 15_000})
+                vici.request("initiate", {"ike": "vpn", "child": "net", "timeout": timeout_ms})
         except ViciError:
             return False
         return self.is_connected()

@@ -7,8 +7,6 @@ It only observes. `tests/lab/test_acceptance.py` judges the findings.
 
 import argparse
 import json
-import os
-import shutil
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -18,10 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab.acceptance.client_agent import ClientAgent
-from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, LabClient, PageClient, User
+from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES
 from tests.lab.acceptance.cloud import CloudVms
-from tests.lab.acceptance.console import Operator, say
-from tests.lab.acceptance.deployment import CHECK, INTERNET, Deployment
+from tests.lab.acceptance.console import say
+from tests.lab.acceptance.deployment import CHECK, Deployment
 from tests.lab.acceptance.faults import SitesWithFaults
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Step
@@ -29,13 +27,12 @@ from tests.lab.acceptance.network import OUTSIDE, shell
 from tests.lab.acceptance.one_lan import OneLan
 from tests.lab.acceptance.plugins import CloudWithPlugins
 from tests.lab.acceptance.site_to_site import SiteToSite
+from tests.lab.acceptance.testbed import PATIENCE_S, Testbed
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
 from tests.lab.acceptance.traffic import Traffic
 from tests.lab.acceptance.tutorial import Tutorial
 from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
-from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearTextWatch
-from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
 from tests.lab.waiting import wait_until
 
 DEPLOYMENTS: dict[str, type[Deployment]] = {
@@ -50,15 +47,12 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "plugins": CloudWithPlugins,
 }
 FINDINGS_FILE = "findings.json"
-BYTECODE = "bytecode"
-"""A directory beside the package, with the files that its installation would compile."""
 SWITCH_OVER = "Switch over"
 """The maintenance window of a page whose gateways already serve clients."""
 
 _DURING_CUT, _AFTER_CUT, _AFTER_REBOOT = "Test a failover", "See what happened", "Fail back"
 _AFTER_CUT_S = 9.0
 """Includes the rekey that follows a takeover."""
-_PATIENCE_S = 90
 _BIND_HA_PORT = """setpriv --reuid nobody --regid nogroup --clear-groups perl -MSocket -e '
     for $address ("127.0.0.1", "127.0.0.2", "0.0.0.0") {
         socket(S, PF_INET, SOCK_DGRAM, 0); setsockopt(S, SOL_SOCKET, SO_REUSEADDR, 1);
@@ -66,36 +60,16 @@ _BIND_HA_PORT = """setpriv --reuid nobody --regid nogroup --clear-groups perl -M
     }'"""
 
 
-class Drill:
+class Drill(Testbed):
     def __init__(self, deployment: Deployment, *, image: Path, package: Path, results: Path) -> None:
-        self._deployment = deployment
-        self._results = results
-        self._scratch = Path(os.environ[SCRATCH_ENVIRONMENT_NAME])
-        self._authority = CertificateAuthority()
-        layers = (package.with_name(BYTECODE), image)
-        self._gateways = [Gateway(node, layers=layers, scratch=self._scratch) for node in deployment.gateways]
-        for gateway in self._gateways:
-            shutil.copy(package, gateway.path("/root"))
-        self._page_clients = [
-            PageClient(user, number, layers=layers, scratch=self._scratch)
-            for number, user in enumerate(deployment.page_users, start=1)
-        ]
-        for client in self._page_clients:
-            shutil.copy(next(package.parent.glob("gossipsa-client_*.deb")), client.host.path("/root"))
-        hosts = [*self._gateways, *(client.host for client in self._page_clients)]
-        self._operator = Operator({host.name: host for host in hosts}, scratch=self._scratch)
-        self._page = deployment.sections()
+        super().__init__(deployment, image=image, package=package, results=results)
         self._failover_test = {
             section: self._page.pop(section, []) for section in (_DURING_CUT, _AFTER_CUT, _AFTER_REBOOT)
         }
-        self._clients: list[Client] = [*self._page_clients]
-        self._connected: dict[str, Client] = {}
         self.findings: dict[str, Any] = {"traffic": {}, "doctor": {}, "addresses": {}, "ha_port": {}}
 
     def run(self) -> None:
-        self._deployment.build_network(self._scratch)
-        for router in (ACCESS, INTERNET):
-            shell("tc qdisc add dev uplink root netem delay 20ms", namespace=router)
+        self._build_network()
         watch = ClearTextWatch(self._results / "clear-text.pcap", namespace=OUTSIDE)
         self._start_without_gossipsa()
         if SWITCH_OVER in self._page:
@@ -111,23 +85,6 @@ class Drill:
         leaks = [packet for packet in watch.stop() if not self._deployment.is_expected(packet)]
         self.findings["clear_text"] = sorted({str(packet) for packet in leaks})
 
-    def keep_logs(self) -> None:
-        for client in self._clients:
-            (self._results / f"{client.name}.log").write_text(client.log())
-        for gateway in self._gateways:
-            (self._results / f"{gateway.name}.log").write_text(gateway.journal())
-
-    def _start_without_gossipsa(self) -> None:
-        self._operator.follow(self._page.pop("Starting point", []))
-        for gateway in self._gateways:
-            self._deployment.equip(gateway, self._authority)
-        for client in self._page_clients:
-            self._deployment.equip_client(client.host, self._authority)
-            client.host.power_on()
-        self._boot(self._gateways)
-        for client in self._page_clients:
-            client.host.wait_booted()
-
     def _build_from_scratch(self) -> None:
         """Follow a page whose gateways have no clients yet. The page connects its own users."""
         for section in self._sections_before(CHECK):
@@ -135,7 +92,7 @@ class Drill:
             if self._gateways[0].path("/usr/bin/gossipsa").exists():
                 self._try_ha_port(section, self._gateways[0])
         for client in self._page_clients:
-            wait_until(client.is_connected, timeout_s=_PATIENCE_S, what=f"{client.name} to connect")
+            wait_until(client.is_connected, timeout_s=PATIENCE_S, what=f"{client.name} to connect")
             self._connected[client.name] = client
         for user in self._deployment.users:
             self._add_client(user)
@@ -168,10 +125,6 @@ class Drill:
         time.sleep(3 if self._page_clients else 0)
         for steps in self._page.values():
             self._operator.follow(steps)
-
-    def _sections_before(self, heading: str) -> list[str]:
-        headings = list(self._page)
-        return headings[: headings.index(heading)]
 
     def _fail_twice(self) -> None:
         first, *others = self._gateways
@@ -233,44 +186,12 @@ class Drill:
         outages = ", ".join(f"{name} {each['outage_s']} s" for name, each in found.items())
         say(f"{phase}: longest outages: {outages}")
 
-    def _boot(self, gateways: Sequence[Gateway]) -> None:
-        for gateway in gateways:
-            gateway.power_on()
-        for gateway in gateways:
-            gateway.wait_booted()
-            say(f"{gateway.name} has booted")
-        self._wait_routed(gateways)
-
-    def _wait_routed(self, gateways: Sequence[Gateway]) -> None:
-        wait_until(
-            lambda: all(map(self._deployment.is_routed, gateways)),
-            timeout_s=_PATIENCE_S,
-            what="routes",
-            interval_s=1,
-        )
-
-    def _add_client(self, user: User) -> None:
-        # A page that creates its own CA leaves the certificate here.
-        trusted = self._operator.workstation / "x509ca"
-        if not trusted.exists():
-            trusted.mkdir()
-            self._authority.trust(trusted.parent)
-        client = LabClient(user, len(self._clients) + 1, scratch=self._scratch, ca_certificates=trusted)
-        self._clients.append(client)
-        client.charon.wait_ready()
-        self._connect(client)
-
-    def _connect(self, client: Client) -> None:
-        wait_until(client.connect, timeout_s=_PATIENCE_S, what=f"{client.name} to connect", interval_s=0.5)
-        self._connected[client.name] = client
-        say(f"{client.name} has connected, with address {client.address}")
-
     def _sessions(self) -> dict[str, str | None]:
         return {name: client.session().get("responder-spi") for name, client in self._connected.items()}
 
     def _wait_for_doctor(self, gateway: Gateway) -> int:
         """Return the exit status of `doctor` once it is 0, or after a timeout."""
-        deadline_s = time.monotonic() + _PATIENCE_S
+        deadline_s = time.monotonic() + PATIENCE_S
         while (status := self._doctor(gateway)) and time.monotonic() < deadline_s:
             time.sleep(2)
         return status

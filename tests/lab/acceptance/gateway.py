@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import struct
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,6 +13,10 @@ from tests.lab.waiting import wait_until
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _BOOT_TIMEOUT_S = 120
 _COMMAND_TIMEOUT_S = 300
+_SHUTDOWN_TIMEOUT_S = 60
+"""Less than the 90 s after which systemd kills a unit that does not stop."""
+_CLOCK_OFFSET = "/etc/lab-clock-offset"
+"""Read by guest_clock.c."""
 
 _BOOT = """
 cd {root}
@@ -20,6 +25,8 @@ mount -t sysfs -o ro sys sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 run run
 mount -t tmpfs -o mode=755 dev dev
+cat proc/sys/kernel/random/uuid > run/boot_id
+mount --bind run/boot_id proc/sys/kernel/random/boot_id
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev/
 mkdir -p dev/pts mnt/lab
 mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
@@ -45,10 +52,11 @@ class Gateway:
         self._init_pid = 0
         lower = ":".join(map(str, layers))
         shell(f"""
-            mkdir -p {self._root} {scratch}/cgroups
+            mkdir -p {self._root.parent} {scratch}/cgroups
+            mount -t tmpfs disk {self._root.parent}
             mountpoint -q {scratch}/cgroups || mount -t cgroup2 cgroup2 {scratch}/cgroups
             cd {self._root.parent}
-            mkdir changes work
+            mkdir changes work root
             mount -t overlay overlay -o lowerdir={lower},upperdir=changes,workdir=work root
         """)
         self.write("/etc/hostname", f"{self.name}\n")
@@ -59,6 +67,7 @@ class Gateway:
         # Stands in for the vDSO, which user-mode Linux lacks.
         shutil.copy(os.environ["LD_PRELOAD"], self.path("/usr/local/lib/clock.so"))
         self.write("/etc/ld.so.preload", "/usr/local/lib/clock.so\n")
+        self.path(_CLOCK_OFFSET).write_bytes(bytes(8))
 
     def path(self, path: str) -> Path:
         """Return where the lab finds one of the gateway's files."""
@@ -108,6 +117,37 @@ class Gateway:
         (self._cgroup / "cgroup.freeze").write_text("1")
         self.is_up = False
 
+    def resume(self) -> None:
+        """Continue after `cut_power` with its memory intact, as a paused virtual machine does."""
+        self.node.reconnect()
+        (self._cgroup / "cgroup.freeze").write_text("0")
+        self.is_up = True
+
+    def shut_down(self, verb: str = "poweroff") -> None:
+        """Run `systemctl poweroff` or `reboot`, and wait for the end of systemd. The host then stays off."""
+        assert self._process is not None
+        self.run(f"systemctl {verb}")
+        self._process.wait(_SHUTDOWN_TIMEOUT_S)
+        self.cut_power()
+
+    def set_clock_offset(self, offset_s: int) -> None:
+        """Step the wall clock of its processes. The kernel's clock, which all hosts share, stays."""
+        with self.path(_CLOCK_OFFSET).open("r+b") as file:
+            file.write(struct.pack("=q", offset_s))
+
+    def fill_disk(self) -> None:
+        disk = self._root.parent
+        shell(f"mount -o remount,size={shutil.disk_usage(disk).used + (16 << 20)} {disk}")
+        shell(f"! dd if=/dev/zero of={disk}/filler bs=1M")
+
+    def free_disk(self) -> None:
+        shell(f"rm {self._root.parent}/filler; mount -o remount,size=50% {self._root.parent}")
+
+    def signal(self, unit: str, number: int) -> None:
+        """Send a signal to the processes of a service, without systemd's knowledge."""
+        for pid in (self._cgroup / f"system.slice/{unit}.service/cgroup.procs").read_text().split():
+            os.kill(int(pid), number)
+
     def _discard_memory(self) -> None:
         if self._process is not None:
             (self._cgroup / "cgroup.kill").write_text("1")
@@ -135,9 +175,11 @@ class Gateway:
             check=False,
         )
 
-    def journal(self) -> str:
-        """Return the log of all boots. The gateway may be down."""
+    def journal(self, *, only_new: bool = False) -> str:
+        """Return the log of all boots, or what is new since the last such call. The gateway may be down."""
         read = "journalctl --directory /var/log/journal --no-hostname --no-pager -o short-precise"
+        if only_new:
+            read += " --cursor-file /root/journal-cursor"
         return shell(
             f"unshare --mount --pid --fork --root={self._root} --mount-proc env -u LD_PRELOAD {read}"
         )

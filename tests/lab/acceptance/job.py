@@ -2,12 +2,14 @@
 
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from tests.lab import kernel
-from tests.lab.acceptance.drill import BYTECODE, DEPLOYMENTS
+from tests.lab.acceptance.deployment import Deployment
+from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.lab.acceptance.images import gateway_image
+from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.debian_root import CACHE_ENVIRONMENT_NAME, RootUnavailableError, cache
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 from tests.lab.systems import System
@@ -56,10 +58,27 @@ def run_drill(
         KernelUnavailableError: the lab cannot run on this machine.
         JobTimeoutError: the drill did not end in time.
     """
+    program = ["tests.lab.acceptance.drill", name]
+    return run_on_testbed(
+        program, DEPLOYMENTS[name], system=system, package=package, results=results, show=show
+    )
+
+
+def run_on_testbed(
+    program: Sequence[str],
+    deployment: type[Deployment],
+    *,
+    system: System,
+    package: Path,
+    results: Path,
+    show: Callable[[str], None],
+    timeout_s: float = _TIMEOUT_S,
+) -> kernel.JobResult:
+    """Run a Python module with its arguments in a kernel that has the deployment's images."""
     kernel.prepare(system)
-    image = gateway_image(system, DEPLOYMENTS[name].ike_daemon)
+    image = gateway_image(system, deployment.ike_daemon)
     try:
-        for root in (image, *DEPLOYMENTS[name].roots):
+        for root in (image, *deployment.roots):
             root.make()
     except RootUnavailableError as error:
         raise kernel.KernelUnavailableError(str(error)) from None
@@ -67,13 +86,13 @@ def run_drill(
     results.mkdir(parents=True, exist_ok=True)
     options = ["--image", str(image.path), "--package", str(package), "--results", str(results)]
     done = kernel.run_job(
-        [sys.executable, "-m", "tests.lab.acceptance.drill", name, *options],
+        [sys.executable, "-m", *program, *options],
         results=results,
         directory=REPOSITORY,
-        timeout_s=_TIMEOUT_S,
+        timeout_s=timeout_s,
         environment={CACHE_ENVIRONMENT_NAME: str(cache())},
         system=system,
-        shared=[image.path, package.parent, *(root.path for root in DEPLOYMENTS[name].roots)],
+        shared=[image.path, package.parent, *(root.path for root in deployment.roots)],
         needs_own_kernel=True,
         show=show,
     )

@@ -80,6 +80,19 @@ class Node:
                 ),
             )
 
+    def reconnect(self) -> None:
+        for port in self.ports:
+            self.set_forwarding(port, True)
+
+    def set_carrier(self, port: Port, is_on: bool) -> None:
+        """Pull a cable, or plug it in."""
+        ip(port.switch.side, f"link set {self._cable(port)} {'up' if is_on else 'down'}")
+
+    def set_forwarding(self, port: Port, is_on: bool) -> None:
+        """Make the switch discard or forward a port's frames. The carrier stays."""
+        master = f"master {port.switch.name}" if is_on else "nomaster"
+        ip(port.switch.side, f"link set {self._cable(port)} {master}")
+
     def destroy(self) -> None:
         """Delete the namespace with its addresses, SAs and firewall rules."""
         for port in self.ports:

@@ -2,9 +2,10 @@
 
 import dataclasses
 import itertools
+import os
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from tests.lab.namespaces import socket_in
@@ -21,6 +22,18 @@ class Flow:
     namespace: str
     source: str
     destination: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Loss:
+    """Consecutive pings without a reply."""
+
+    flow: str
+    began_s: float
+    """When the first one was sent, by the wall clock."""
+    pings: int
+    outage_s: float
+    """The time between the replies before and after them."""
 
 
 class Traffic:
@@ -42,7 +55,7 @@ class Traffic:
         """Return for each flow the pings that were lost and the longest time without a reply."""
         self._stopping.set()
         self._thread.join()
-        ended_us = time.time_ns() // 1000
+        ended_us = self._ended_us = time.time_ns() // 1000
         time.sleep(_LATE_REPLY_S)
         found = {}
         for flows, pinger in self._senders:
@@ -57,7 +70,34 @@ class Traffic:
                 }
         return found
 
+    def silent_since(self, wall_s: float) -> list[str]:
+        """Return the flows in which no ping that was sent after the given time has a reply yet."""
+        silent = []
+        for flows, pinger in self._senders:
+            pinger.receive()
+            for flow, log in zip(flows, pinger.log, strict=True):
+                if next((sent for sent, received in reversed(log) if received), 0) < wall_s * 1e6:
+                    silent.append(flow.name)
+        return silent
+
+    def losses(self) -> Iterator[Loss]:
+        """Call this after `stop`. A stall of the whole lab loses no ping, and is therefore no loss."""
+        for flows, pinger in self._senders:
+            for flow, log in zip(flows, pinger.log, strict=True):
+                replied_us, lost = self._started_us, []
+                for sent, received in [*log, (self._ended_us, self._ended_us)]:
+                    if received is None:
+                        lost.append(sent)
+                        continue
+                    if lost:
+                        yield Loss(
+                            flow.name, lost[0] / 1e6, len(lost), round((received - replied_us) / 1e6, 2)
+                        )
+                    replied_us, lost = received, []
+
     def _send(self) -> None:
+        # On Linux this applies to one thread. Real clients do not wait for a gateway's processor either.
+        os.nice(-15)
         for turn in itertools.count():
             started_s = time.monotonic()
             for flows, pinger in self._senders:

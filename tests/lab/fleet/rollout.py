@@ -16,10 +16,11 @@ from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import SERVER_ID, LabClient, User
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.deployment import INTERNET
-from tests.lab.acceptance.drill import BYTECODE, FINDINGS_FILE
+from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, _gateway
+from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME

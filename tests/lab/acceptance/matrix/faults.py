@@ -1,0 +1,92 @@
+"""The rows of the matrix. To add a fault, add a row here and in docs/faults.md."""
+
+import dataclasses
+from collections.abc import Sequence
+
+from tests.lab.acceptance.matrix import injections as inject
+from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
+
+OWNER, STANDBY = "owner", "standby"
+NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
+"""The longest outages allowed: none; for a planned action; a lost host or link; a dead or hung charon."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Fault:
+    """One row.
+
+    Attributes:
+        outage_max_s: applies when it strikes the owner. A fault of a standby may cost no packet.
+        is_lasting: protection is impaired until the repair, so `status` must show that.
+        lasts_s: the time between striking and observing, in which a late reaction can do harm.
+    """
+
+    name: str
+    injection: Injection
+    outage_max_s: float
+    is_lasting: bool = False
+    lasts_s: float = 4.0
+    roles: Sequence[str] = (OWNER, STANDBY)
+    layouts: Sequence[str] = ("pair", "sites")
+
+
+def _stopped(unit: str) -> Injection:
+    return typed(f"systemctl stop {unit}", f"systemctl start {unit}")
+
+
+FAULTS = (
+    Fault("power-cut", inject.power_cut, LOST_S, is_lasting=True),
+    Fault("poweroff", inject.poweroff, PLANNED_S, is_lasting=True),
+    Fault("reboot", inject.reboot, PLANNED_S, lasts_s=0),
+    Fault("rolling-reboot", inject.rolling_reboot, PLANNED_S, lasts_s=0, roles=[OWNER]),
+    Fault("pause", inject.pause, LOST_S, is_lasting=True),
+    Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, lasts_s=1),
+    Fault("charon-stop", _stopped(CHARON), PLANNED_S, is_lasting=True),
+    Fault(
+        "charon-upgrade",
+        typed(f"{UPGRADE} {{layout.ike_daemon}} libcharon-extra-plugins"),
+        PLANNED_S,
+        lasts_s=1,
+    ),
+    Fault("charon-reload", typed(f"systemctl reload {CHARON}"), NO_LOSS, lasts_s=1),
+    Fault("charon-kill", inject.killed(CHARON), CHARON_S),
+    Fault("charon-dead", inject.dead_charon, CHARON_S, is_lasting=True, lasts_s=6),
+    Fault("charon-hang", inject.hung(CHARON), CHARON_S, is_lasting=True, lasts_s=8),
+    Fault("gossipsa-stop", _stopped("gossipsa"), NO_LOSS, is_lasting=True),
+    Fault("gossipsa-upgrade", typed(f"{UPGRADE} ./gossipsa_*.deb"), NO_LOSS, lasts_s=1),
+    Fault("gossipsa-kill", inject.killed("gossipsa"), NO_LOSS),
+    Fault("gossipsa-hang", inject.hung("gossipsa"), NO_LOSS, is_lasting=True),
+    Fault("leave-then-cut", inject.power_cut_after_leaving, LOST_S, is_lasting=True),
+    Fault("outer-cable", inject.pulled_cable(OUTER), LOST_S, is_lasting=True),
+    Fault("inner-cable", inject.pulled_cable(INNER), LOST_S, is_lasting=True),
+    Fault("outer-silent", inject.silent_link(OUTER), LOST_S, is_lasting=True),
+    Fault("inner-silent", inject.silent_link(INNER), LOST_S, is_lasting=True),
+    Fault("outer-flapping", inject.flapping_link(OUTER), LOST_S, lasts_s=0),
+    Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
+    Fault("partition", inject.partition, LOST_S, is_lasting=True),
+    Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),
+    Fault("full-disk", inject.full_disk, NO_LOSS, lasts_s=2),
+    Fault("full-disk-restart", inject.restart_on_full_disk, PLANNED_S, lasts_s=1),
+    Fault("clock-forward", inject.clock_step(3600), NO_LOSS, lasts_s=2),
+    Fault("clock-back", inject.clock_step(-3600), NO_LOSS, lasts_s=2),
+    Fault("drain", inject.drain, PLANNED_S, lasts_s=1),
+    Fault("move-and-back", inject.move_and_back, PLANNED_S, roles=[OWNER], layouts=["pair"]),
+    Fault("maintenance-night", inject.maintenance_night, PLANNED_S, roles=[OWNER], layouts=["pair"]),
+)
+
+
+@dataclasses.dataclass(frozen=True)
+class Cell:
+    fault: Fault
+    role: str
+
+    @property
+    def name(self) -> str:
+        return f"{self.fault.name}.{self.role}"
+
+
+CELLS = {cell.name: cell for cell in (Cell(fault, role) for fault in FAULTS for role in fault.roles)}
+
+
+def cells_of(layout: str) -> list[str]:
+    return [name for name, cell in CELLS.items() if layout in cell.fault.layouts]

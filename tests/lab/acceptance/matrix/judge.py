@@ -1,0 +1,61 @@
+"""Compares a cell's record with the promise: no session is lost, and a standby's fault costs no packet."""
+
+from collections.abc import Iterator
+
+from tests.lab.acceptance.matrix.cell import Record
+from tests.lab.acceptance.matrix.faults import NO_LOSS, OWNER, Cell
+from tests.lab.acceptance.matrix.layouts import BYSTANDER
+from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
+
+
+def violations(cell: Cell, record: Record) -> Iterator[str]:
+    if record.error:
+        yield record.error
+    elif not record.has_recovered:
+        yield f"not healthy after the repair: {record.phases['repair'].status}"
+    yield from _outages(cell, record)
+    if record.reconnects:
+        yield f"sessions lost: {record.reconnects}"
+    if record.clear_text:
+        yield f"clear text: {record.clear_text}"
+    if record.repeated_sequence_numbers:
+        yield f"{record.repeated_sequence_numbers} sequence numbers were used twice"
+    if not record.esp_packets:
+        yield "the capture has no ESP"
+    for name, phase in record.phases.items():
+        states = {each.state for each in phase.status.values()} - {OFF}
+        if not phase.admits_newcomer:
+            yield f"{name}: a new client has no service"
+        if phase.silent_flows and HEALTHY in states:
+            yield f"{name}: a gateway reports health while clients have no traffic"
+        elif name == "fault" and cell.fault.is_lasting and states == {HEALTHY}:
+            yield "no gateway's status shows the fault"
+
+
+def summary(cell: Cell, record: Record) -> str:
+    """Return one line with the findings, and one for each violation."""
+    found = list(violations(cell, record))
+    phases = "; ".join(
+        f"{name}: new client {'yes' if phase.admits_newcomer else 'NO'}, "
+        + ", ".join(f"{gateway} {status.state}" for gateway, status in phase.status.items())
+        for name, phase in record.phases.items()
+    )
+    head = (
+        f"{'FAIL' if found else 'PASS'} {cell.name} ({record.victim}): outage {record.outage_s} s, "
+        f"{len(record.reconnects)} reconnects, {sum(record.clear_text.values())} clear; {phases}"
+    )
+    return "\n    ! ".join((head, *found))
+
+
+def _outages(cell: Cell, record: Record) -> Iterator[str]:
+    """Yield the longest outage of each phase that exceeds its limit."""
+    worst = {}
+    repair = record.phases.get("repair")
+    for loss in sorted(record.losses, key=lambda each: each.outage_s):
+        limit_s = cell.fault.outage_max_s if cell.role == OWNER and BYSTANDER not in loss.flow else NO_LOSS
+        if limit_s == NO_LOSS or loss.outage_s > limit_s:
+            phase = "repair" if repair and loss.began_s >= repair.began_s else "fault"
+            worst[phase] = (
+                f"{phase}: {loss.flow} lost {loss.pings} pings in {loss.outage_s} s; the limit is {limit_s} s"
+            )
+    yield from worst.values()

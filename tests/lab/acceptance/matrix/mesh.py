@@ -1,0 +1,201 @@
+"""A running deployment that can be observed, and restored between two cells."""
+
+import contextlib
+import dataclasses
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import ADMIN_SOCKET
+from gossipsa.daemon.health.summary import assess
+from gossipsa.errors import GossipsaError
+from gossipsa.status import GatewayStatus
+from tests.lab.acceptance.clients import Client
+from tests.lab.acceptance.console import say
+from tests.lab.acceptance.deployment import CHECK
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.manual import Command
+from tests.lab.acceptance.matrix.layouts import REFUSER, Layout
+from tests.lab.acceptance.network import shell
+from tests.lab.acceptance.testbed import Testbed
+from tests.lab.acceptance.traffic import Flow, Traffic
+from tests.lab.waiting import wait_until
+
+PING_INTERVAL_S = 0.1
+HEALTHY, OFF, SILENT = "healthy", "off", "no answer"
+RECOVERY_S = 45.0
+_CONNECT_S = 10.0
+
+
+@dataclasses.dataclass(frozen=True)
+class Status:
+    """What `gossipsa status` says on one gateway."""
+
+    state: str
+    text: str = ""
+    protected: int = 0
+
+
+def comes_true(condition: Callable[[], bool], timeout_s: float, *, interval_s: float = 0.2) -> bool:
+    with contextlib.suppress(TimeoutError):
+        wait_until(condition, timeout_s=timeout_s, what="", interval_s=interval_s)
+        return True
+    return False
+
+
+def wait_for_replies(traffic: Traffic, timeout_s: float) -> list[str]:
+    """Wait until every flow has a new reply. Returns the flows that have none."""
+    since_s = time.time()
+    comes_true(lambda: not traffic.silent_since(since_s), timeout_s)
+    return traffic.silent_since(since_s)
+
+
+class Mesh(Testbed):
+    outage_patience_s = 8.0
+    """How long to wait for traffic after a fault has lasted its time."""
+
+    def __init__(self, layout: Layout, *, image: Path, package: Path, results: Path) -> None:
+        super().__init__(layout, image=image, package=package, results=results)
+        self.layout = layout
+        self.gateways = self._gateways
+        self._log_lengths: dict[str, int] = {}
+        self._build_network()
+        self._set_up()
+        self.clients = [self._start_client(user) for user in layout.users]
+        self._newcomers = [self._start_client(user) for user in layout.newcomers]
+
+    def _set_up(self) -> None:
+        self._start_without_gossipsa()
+        for section in self._sections_before(CHECK):
+            self._operator.follow(self._page.pop(section))
+
+    def type(self, gateway: Gateway, command: str) -> None:
+        """Raises RuntimeError if the command fails."""
+        self._operator.follow([Command(gateway.name, command)])
+
+    def boot(self, gateway: Gateway) -> None:
+        self._boot([gateway])
+
+    def others(self, gateway: Gateway) -> list[Gateway]:
+        return [each for each in self.gateways if each is not gateway]
+
+    def holders(self) -> list[Gateway]:
+        """Return the running gateways whose kernel has the service address."""
+        address = f" {self.layout.service_address}/"
+        return [
+            each
+            for each in self.gateways
+            if each.is_up and address in shell(f"ip -n {each.name} -br address")
+        ]
+
+    def owner(self) -> Gateway:
+        return (
+            next(iter(self.holders()), self.gateways[0]) if self.layout.service_address else self.gateways[0]
+        )
+
+    def start_traffic(self) -> Traffic:
+        """Ping in both directions: only the server's own pings continue to reach a gateway in an outage."""
+        server = self.layout.server
+        back = [Flow(f"server > {each.name}", "server", server, each.address) for each in self.clients]
+        return Traffic([*map(self._flow, self.clients), *back], interval_s=PING_INTERVAL_S)
+
+    def admits_newcomer(self, gateway: Gateway) -> bool:
+        """Tell whether a new client gets traffic: at the service address, or else at the given gateway."""
+        client = self._newcomers[0 if self.layout.service_address else self.gateways.index(gateway)]
+        is_served = self._reconnects(client) and self._has_traffic(client)
+        client.disconnect()
+        return is_served
+
+    def statuses(self) -> dict[str, Status]:
+        return {gateway.name: _status(gateway) for gateway in self.gateways}
+
+    def is_ready(self) -> bool:
+        """Tell whether all gateways are healthy and routed, and all connected clients protected."""
+        statuses = self.statuses().values()
+        return (
+            all(each.state == HEALTHY for each in statuses)
+            and sum(each.protected for each in statuses) >= sum(bool(each.session()) for each in self.clients)
+            and all(map(self.layout.is_routed, self.gateways))
+            and (not self.layout.service_address or len(self.holders()) == 1)
+        )
+
+    def wait_ready(self, timeout_s: float = RECOVERY_S) -> None:
+        wait_until(self.is_ready, timeout_s=timeout_s, what="a healthy mesh", interval_s=1)
+
+    def restore(self, *, is_broken: bool) -> None:
+        """Establish a cell's starting point, if necessary by cutting the power of all gateways."""
+        if not is_broken:
+            try:
+                return self._tidy()
+            except (TimeoutError, RuntimeError) as error:
+                say(f"{error}: {self.statuses()}")
+        say("restarting all gateways")
+        for client in self.clients:
+            client.disconnect()
+        for gateway in self.gateways:
+            gateway.cut_power()
+        self._boot(self.gateways)
+        return self._tidy()
+
+    def keep_new_logs(self, directory: Path) -> None:
+        directory.mkdir(parents=True, exist_ok=True)
+        for gateway in self.gateways:
+            (directory / f"{gateway.name}.log").write_text(gateway.journal(only_new=True))
+        for client in self._clients:
+            log = client.log()
+            (directory / f"{client.name}.log").write_text(log[self._log_lengths.get(client.name, 0) :])
+            self._log_lengths[client.name] = len(log)
+
+    def _tidy(self) -> None:
+        for gateway in self.gateways:
+            # A link that fails again soon is distrusted for twice as long. Cells must not add up like that.
+            if (status := _ask(gateway)) and status.counts.get("track-failed"):
+                self.type(gateway, "gossipsa restart")
+        self._wait_routed(self.gateways)
+        for client in self.clients:
+            is_at_home = client.session().get("remote-host") == client.user.server
+            # The refuser gets a new key: one key does not last for all the moves of the matrix.
+            if client.name == REFUSER or not is_at_home:
+                self._connect(client)
+        traffic = self.start_traffic()
+        silent = wait_for_replies(traffic, 3)
+        traffic.stop()
+        for client in self.clients:
+            is_silent = any(client.name in flow for flow in silent)
+            if is_silent and not (self._reconnects(client) and self._has_traffic(client)):
+                raise RuntimeError(f"{client.name} has no traffic")
+        self.wait_ready()
+
+    def _flow(self, client: Client) -> Flow:
+        return Flow(f"{client.name} > server", client.name, client.address, self.layout.server)
+
+    def _reconnects(self, client: Client) -> bool:
+        return comes_true(lambda: client.connect(timeout_ms=5000), _CONNECT_S, interval_s=1)
+
+    def _has_traffic(self, client: Client) -> bool:
+        traffic = Traffic([self._flow(client)], interval_s=PING_INTERVAL_S)
+        silent = wait_for_replies(traffic, 3)
+        traffic.stop()
+        return not silent
+
+
+def _ask(gateway: Gateway) -> GatewayStatus | None:
+    """Ask from this process: each start of the command would take the lab's processor for seconds."""
+    try:
+        answer = ask_daemon(gateway.running_path(str(ADMIN_SOCKET)), {"op": "status"}, within_s=2)
+    except GossipsaError:
+        return None
+    return msgspec.convert(answer, GatewayStatus)
+
+
+def _status(gateway: Gateway) -> Status:
+    if not gateway.is_up:
+        return Status(OFF)
+    if (status := _ask(gateway)) is None:
+        return Status(SILENT)
+    health = assess(status)
+    reasons = (f"{', '.join(each.gateways)}: {each.cause}" for each in health.reasons)
+    return Status(msgspec.to_builtins(health.state), " | ".join((health.summary, *reasons)), health.protected)
