@@ -42,6 +42,8 @@ class AddressClientCount(msgspec.Struct):
     """Clients that are served at the address or waiting to be taken over."""
     kept: Counter[str]
     """For each gateway, how many of these clients it has a copy of."""
+    waiting: int = 0
+    """How many of the clients are waiting to be taken over."""
 
 
 class AddressClients:
@@ -86,6 +88,7 @@ class AddressClients:
             for address, replicas, clients in self._awaited() if addresses else ():
                 if (count := self._counted.get(address)) is not None:
                     count.clients += clients
+                    count.waiting += clients
                     living = (each.gateway for each in replicas if self._peers.holder(each.gateway) == each)
                     count.kept.update(dict.fromkeys(living, clients))
         return self._counted

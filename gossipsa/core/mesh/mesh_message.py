@@ -44,10 +44,14 @@ class GatewayMetadata(Value, frozen=True):
     records: int = 0
     """Roughly how many copies it holds. Updated when the number changes by an eighth."""
     failed_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
-    """How many of its `[track]` checks have failed. This field and the next are omitted if both are 0, or if
-    a live gateway is at level 1."""
+    """How many of its `[track]` checks have failed. This field and all later ones are omitted if all are 0 or
+    false, or if a live gateway is at level 1."""
     failing_checks: Annotated[int, Meta(ge=0, le=_CHECKS_MAX)] = 0
     """How many more checks are failing, were failing a moment ago, or have no result yet."""
+    ike_daemon_down: bool = False
+    """True while its IKE daemon is not running or does not respond. Used only for the health summary."""
+    has_unserved: bool = False
+    """True while it has clients that it could not take over. Used only for the health summary."""
 
     @property
     def faults(self) -> int:

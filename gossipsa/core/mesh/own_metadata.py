@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 from gossipsa.core.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
+from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.identifiers import IpAddress
 from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
 
 _RECORDS_UNTOLD_MAX = 64
 _RECORDS_UNTOLD_A_GATEWAY = 4
+
+
+class FaultsFound(Input, frozen=True):
+    """Faults of this gateway that the other gateways should show in their status."""
+
+    ike_daemon_down: bool = False
+    has_unserved: bool = False
 
 
 class OwnMetadata:
@@ -20,6 +28,7 @@ class OwnMetadata:
         self._is_draining = False
         self._records_told = 0
         self._checks = (0, 0)
+        self._faults = FaultsFound()
 
     def encoded(self) -> bytes:
         """Return the metadata as it is carried in this gateway's membership entry."""
@@ -33,8 +42,10 @@ class OwnMetadata:
                 records=self._records_told,
                 failed_checks=failed,
                 failing_checks=failing,
+                ike_daemon_down=self._faults.ike_daemon_down,
+                has_unserved=self._faults.has_unserved,
             ),
-            LEVEL if failed or failing else OLDEST_LEVEL,
+            LEVEL if failed or failing or self._faults != FaultsFound() else OLDEST_LEVEL,
         )
 
     def drain(self, *, draining: bool) -> bool:
@@ -48,6 +59,11 @@ class OwnMetadata:
         is_news = (failed, failing) != self._checks
         self._checks = (failed, failing)
         return is_news
+
+    def report(self, faults: FaultsFound, *, oldest_level: int) -> bool:
+        """Set the faults, unless a live gateway's level is too low to read them. Returns True on a change."""
+        before, self._faults = self._faults, faults if oldest_level > OLDEST_LEVEL else FaultsFound()
+        return before != self._faults
 
     def serve_at(self, addresses: tuple[IpAddress, ...]) -> bool:
         """Set the IKE addresses. Returns True if they changed."""

@@ -34,6 +34,8 @@ class IneligibleReason(StrEnum):
     BEHIND_NAT = "behind-nat"
     NOT_CHECKED = "not-checked"
     DRILL_FAILED = "drill-failed"
+    IKEV1 = "ikev1"
+    NO_LANE = "no-lane"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -94,5 +96,7 @@ _SUMMARIES = {
     IneligibleReason.BEHIND_NAT: "behind a NAT that will probably drop a standby's redirect",
     IneligibleReason.NOT_CHECKED: "whose copies no standby has checked",
     IneligibleReason.DRILL_FAILED: "whose standby failed the last drill of `gossipsa verify`",
+    IneligibleReason.IKEV1: "using IKEv1",
+    IneligibleReason.NO_LANE: "whose standby has no sequence numbers left for their keys",
     IneligibleReason.OTHER: "for other reasons",
 }
