@@ -21,7 +21,7 @@ from gossipsa.core.mesh.introductions import Introductions
 from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage, OfferTrust, PassTrust
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
-from gossipsa.core.mesh.own_metadata import OwnMetadata
+from gossipsa.core.mesh.own_metadata import FaultsFound, OwnMetadata
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
 from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
@@ -400,6 +400,10 @@ class Gateway:
                 self._clients.handle(event, now_ns=now_ns)
             case inputs.MeshAddressFound(address=address):
                 self._port.move_to(Endpoint(address, self._settings.mesh_endpoint.port), now_ns=now_ns)
+            case FaultsFound():
+                oldest = min(map(self._mesh.level, self._mesh.live()), default=OLDEST_LEVEL)
+                if self._own_metadata.report(event, oldest_level=oldest):
+                    self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             case SayToGateway(to=to, message=message):
                 self._port.seal(to, message, Channel.STREAM, now_ns=now_ns)
             case inputs.LeaveRequested():
