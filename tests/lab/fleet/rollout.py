@@ -142,7 +142,9 @@ class Rollout:
         shutil.copy(self._package, host.path("/root"))
         host.power_on()
         host.wait_booted()
-        self._operator.type(host.name, "apt-get -qq install -y ./gossipsa_*.deb > /dev/null")
+        self._operator.type(
+            host.name, "apt-get -qq install -y ./gossipsa_*.deb libcharon-extra-plugins > /dev/null"
+        )
         host.cut_power()
         host.path("/etc/cloud/cloud-init.disabled").unlink()
         host.write("/etc/cloud/cloud.cfg.d/99_lab.cfg", _CLOUD_CONFIG)
