@@ -345,6 +345,9 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
+    unconfirmed: int = 0
+    """Clients that have left this gateway in the current drain, and that no other gateway has reported as
+    its own yet."""
 
     @property
     def owned(self) -> int:

@@ -39,6 +39,7 @@ from gossipsa.core.model.inputs import (
     Started,
     TrustListGiven,
 )
+from gossipsa.daemon._stop_drain import StopDrain
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.applications import Applications
@@ -205,6 +206,13 @@ class Service:
             examine=self._examiner.examine,
             report=log.report,
         )
+        self._stop_drain = StopDrain(
+            self.gateway.inspection,
+            status=self._status,
+            rehearse=self._questions.rehearse,
+            limit_s=lambda: self._reloader.configuration.drain_on_stop_s,
+            tell=self._tell,
+        )
         dispatch = EffectDispatch(
             mesh=self._mesh,
             streams=self._streams,
@@ -243,6 +251,7 @@ class Service:
             trust=self._take_trust,
             renew=self._renew,
             drain=self._drain,
+            drain_for_stop=self._stop_drain.request,
             drain_until_restart=lambda: self._loop.inputs.send(DrainRequested(draining=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
@@ -322,6 +331,7 @@ class Service:
                 self._state.run,
                 self._questions.run,
                 self._plugins.run,
+                self._stop_drain.run,
                 self._verifier.run,
             ):
                 nursery.start_soon(part)
@@ -382,6 +392,8 @@ class Service:
         self._examiner.note_change()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
+        if self._stop_drain.notices.hear(heard):
+            return
         if isinstance(heard.message, SeekSessions | ReportSessions):
             if self._radius is not None:
                 self._radius.hear(heard)
@@ -437,6 +449,7 @@ class Service:
         return event
 
     def _follow(self, event: IkeDaemonEvent) -> None:
+        self._stop_drain.follow(event)
         match event:
             case ClientChanged(client=client, state=state):
                 self._counters.follow(client, state)
@@ -499,6 +512,7 @@ class Service:
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
             drills=self._verifier.results(),
+            unconfirmed=self.gateway.unconfirmed_moves,
             radius=self._radius and self._radius.status(),
         )
 
