@@ -160,6 +160,10 @@ class Inspection:
         """Return the state of a client's takeover, or None if it is not being taken over."""
         return self._clients.takeover_state(client)
 
+    def copied_clients(self) -> tuple[ClientId, ...]:
+        """Return the clients of which this gateway has a copy."""
+        return self._store.clients()
+
     def held_copies(self) -> dict[ClientId, PackedRecord]:
         """Return the copies of the clients whose takeover has failed at least once."""
         held = self._clients.failed_takeovers()

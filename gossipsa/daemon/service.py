@@ -25,7 +25,7 @@ from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Report
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, NoteClientNetworks, Report
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
@@ -39,6 +39,7 @@ from gossipsa.core.model.inputs import (
     Started,
     TrustListGiven,
 )
+from gossipsa.daemon._move_guards import MoveGuards
 from gossipsa.daemon._stop_drain import StopDrain
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
@@ -170,8 +171,14 @@ class Service:
         resources.callback(self._prober.close)
         self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
         self._owned.listen(self._flows.client_changed)
+        self._move_guards = self._build_move_guards(configuration)
         self._addresses = AddressWatch(
-            configuration, ike, tell=self._tell, counts=counts, flows_written=self._flows.written
+            configuration,
+            ike,
+            tell=self._tell,
+            counts=counts,
+            flows_written=self._flows.written,
+            guards=self._move_guards,
         )
         self._guards = NetworkGuards(
             keyring.name,
@@ -225,7 +232,7 @@ class Service:
             report=log.report,
             hold_address=self._addresses.hold,
             hear_gateway=self._hear_gateway,
-            note_networks=self._guards.note,
+            note_networks=self._note_networks,
             change_flows=self._flows.submit,
             recheck_links=self._track.recheck_links,
             hear_owned=self._owned.hear,
@@ -264,6 +271,21 @@ class Service:
         )
         resources.callback(self._admin.close)
 
+    def _build_move_guards(self, configuration: Configuration) -> MoveGuards:
+        guards = MoveGuards(
+            self._kernel,
+            configuration.gateway.addresses,
+            is_owned=lambda client: self._owned.record(client) is not None,
+            copies=self.gateway.inspection.copied_clients,
+            report=self._log.report,
+        )
+        self._owned.listen(guards.client_changed)
+        return guards
+
+    def _note_networks(self, effect: NoteClientNetworks) -> None:
+        self._guards.note(effect)
+        self._move_guards.note(effect)
+
     def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
         if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
             return None
@@ -291,7 +313,13 @@ class Service:
         self._backends = backends = Backends(self._kernel, self._ike, announces_own=announces_own)
         # Only the Linux kernel backend has `data_paths`. Without an IKE daemon there is nothing to defer.
         paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "data_paths", None)
-        clients = ClientInstaller(backends, data_paths=paths, report=self._log.report, guards=self._guards)
+        clients = ClientInstaller(
+            backends,
+            data_paths=paths,
+            report=self._log.report,
+            guards=self._guards,
+            before_removal=self._move_guards.clients_depart,
+        )
         numbers = SequenceNumberFence(backends, report=self._log.report)
         self._ike_daemon_seen = trio.Event()
         self._installer = Installer(
@@ -324,6 +352,7 @@ class Service:
             await nursery.start(self._guards.run)
             for part in (
                 self._installer.run,
+                self._move_guards.run,
                 self._streams.run,
                 self._single_frames.run,
                 self._loop.run,
