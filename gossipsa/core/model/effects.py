@@ -363,6 +363,8 @@ class RekeyChild(Effect, frozen=True):
     client: ClientId
     state: ClientState
     outbound_spi: int
+    by_deletion: bool = False
+    """Delete the CHILD_SA instead, so that a client that refuses rekeys creates a new one."""
 
 
 class RekeyUnknownChildren(Effect, frozen=True):
