@@ -23,11 +23,13 @@ def address_clear_text(results: Path) -> dict[str, Any]:
     """A branch in tunnel mode and GRE in transport mode: a move, a move back and a power cut."""
     with Laboratory(results, clients=0, bystanders=0, kind=ClientKind(service="lan")) as lab:
         _configure(lab)
-        _build_network()
+        _join_inner_lan()
         lab.start_gateways()
         lab.start_gossipsa(more=f'[addresses.linked]\n"{_SERVICE}" = ["{_NEXT_HOP}"]\n')
         lab.client_host.wait_ready()
         wait_connected(lab, dict.fromkeys(_BEHIND, 1))
+        # Only now, because a new interface sends IPv6 solicitations.
+        _add_peer_networks()
         pings = [
             PlainPing(
                 topology.SERVER, f"{network}.1", output=lab.scratch / name, interval_ms=_PING_INTERVAL_MS
@@ -88,8 +90,8 @@ def _configure(lab: Laboratory) -> None:
     configure(lab.client_host, initiating, clients=list(tunnels))
 
 
-def _build_network() -> None:
-    """Make one LAN of the server's legs, and add the GRE interfaces and the peers' networks."""
+def _join_inner_lan() -> None:
+    """Make one LAN of the server's legs."""
     legs = [topology.towards(name) for name in topology.GATEWAY]
     topology.change_server(
         [
@@ -103,6 +105,9 @@ def _build_network() -> None:
             f"route add 10.50.0.0/16 via {_NEXT_HOP}",
         ]
     )
+
+
+def _add_peer_networks() -> None:
     peer, network = topology.CLIENT, f"{_BEHIND['gre']}.0/24"
     for name in topology.GATEWAY:
         _add_gre(name, _SERVICE, peer.address, f"ip route add {network} dev gre-lab")
