@@ -104,6 +104,9 @@ class Driver:
                 self.host.members = effect.endpoints
             case effects.RememberCalledOwners():
                 self.host.called_owners = effect.owners
+            case effects.RememberPins():
+                # No schedule pins an address, so pins need not survive a restart.
+                pass
             case effects.ProbeIke():
                 self.probe_ike(effect)
             case effects.SendIke():

@@ -21,6 +21,7 @@ from sim.network import ALL_TRAFFIC, Traffic, Weather
 from sim.scenarios.scenario import WARM_UP_NS
 from sim.schedule import Fault, Schedule, ScheduleError
 from sim.tracking.checks import CHECKS
+from sim.tracking.uplink import ROUTER
 from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
 
 Words = tuple[str, ...]
@@ -253,6 +254,13 @@ def _cut_gateway_off(scene: Scene, words: Words, lasts_ns: int) -> None:
         *scene.faults.partition_one_way(others, [name], _traffic(traffic)),
     ]
     scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
+
+
+def _unplug(scene: Scene, words: Words, lasts_ns: int) -> None:
+    (name,) = words
+    if name in scene.schedule.nodes:
+        cuts = scene.faults.partition([name], {*scene.schedule.nodes, ROUTER} - {name})
+        scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
 
 
 def _change_weather(scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -547,6 +555,8 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),
         "flap": FaultKind(weight=0, lasts_ms=(2_000, 9_000), draw=_flapping, inflict=_flap),
+        # In schedules that have this fault, all gateways check their uplinks.
+        "unplug": FaultKind(weight=0, lasts_ms=(300, 9_000), draw=_gateway, inflict=_unplug),
         # Drawn only by sim/tickets/campaign.py.
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
         # Drawn only by sim/addresses/campaign.py.

@@ -33,6 +33,7 @@ from sim.schedule import Fault, Schedule
 from sim.tickets.checkers import watch_keys
 from sim.tickets.cluster import TicketCluster
 from sim.tracking.checkers import watchers_for
+from sim.tracking.uplink import check_uplink
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 FAULTS_MS = 12_000
@@ -165,6 +166,8 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
         for host in stage.cluster.hosts.values():
             host.import_delay_max_ns = import_delay_max_ns(schedule)
             host.forwards_early = bool(forwarding_slots(schedule))
+            if any(fault.kind == "unplug" for fault in schedule.faults):
+                check_uplink(stage.cluster, host)
         if has_tracking(schedule):
             for host in stage.cluster.hosts.values():
                 host.track()

@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import socket
 import time
+from contextlib import closing
 
 import trio
 
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
+from gossipsa.daemon._link_watch import LinkWatch
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, IKE_SPI_BYTES, BootId, Epoch, IpAddress
@@ -38,11 +40,20 @@ def take_free_addresses(configuration: Configuration) -> None:
             "in-memory kernel is configured"
         )
     for address in configuration.gateway.addresses.own:
-        if _is_answered(address, configuration.ike_probe_port):
+        # Check the uplink first: without it, the holder of the address would seem silent.
+        if problem := trio.run(_uplink_problem, configuration):
+            print(f"Skipped {address}: {problem}. gossipsa adds the address when the link works.")
+        elif _is_answered(address, configuration.ike_probe_port):
             print(f"Skipped {address}: an IKE daemon already answers on it.")
         else:
             trio.run(_take, configuration, address)
             print(f"Added {address} to this gateway.")
+
+
+async def _uplink_problem(configuration: Configuration) -> str:
+    with closing(LinkWatch(lambda: configuration)) as links:
+        await links.check_first()
+        return links.uplink_problem
 
 
 async def _take(configuration: Configuration, address: IpAddress) -> None:

@@ -72,6 +72,7 @@ class Clients:
         self._is_draining = False
         self._store = store
         self.service_addresses = parts.service_addresses
+        self.uplink = parts.uplink
         self.protection = parts.protection
         self.flows = parts.flows.table
         self.fitness = parts.eligibility
@@ -181,6 +182,11 @@ class Clients:
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
         self._scheduler.notify(Membership.LEFT, ChangedMember(name, now_ns))
+
+    def gateway_unreachable(self, name: GatewayName, *, now_ns: int) -> None:
+        """Handle a member that is silent because the mesh has expelled this gateway. Take nothing over."""
+        self.gateway_left(name, now_ns=now_ns)
+        self.service_addresses.stop_watching(name, now_ns=now_ns)
 
     def gateway_restarted(self, name: GatewayName, boot: BootId, *, live: int, now_ns: int) -> None:
         """See `Membership.RESTARTED`. `boot` identifies the new instance."""

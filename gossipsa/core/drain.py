@@ -1,8 +1,7 @@
 """Tracks whether this gateway must be drained: on request, for a failed check, or for lack of an IKE daemon.
 
-Without an IKE daemon the kernel keeps forwarding, but clients' rekeys go unanswered and the gateway cannot
-take clients over. After a grace period its clients are therefore switched over to their replicas, while the
-kernel still serves them.
+Without an IKE daemon the kernel keeps forwarding plain ESP, but not ESP in UDP, and no client can connect or
+rekey. After a grace period the gateway's clients and service addresses are therefore moved to standbys.
 """
 
 from __future__ import annotations
@@ -43,6 +42,11 @@ class Drain:
     def reasons(self) -> tuple[DrainReason, ...]:
         """Why the gateway must be drained; empty if it is in service."""
         return tuple(self._reasons)
+
+    @property
+    def is_faulty(self) -> bool:
+        """True if the gateway is drained because it cannot serve its clients."""
+        return DrainReason.IKE_DAEMON_MISSING in self._reasons or DrainReason.TRACK_FAILED in self._reasons
 
     def drain(self, *, draining: bool) -> None:
         """Record the operator's request to start or stop draining."""

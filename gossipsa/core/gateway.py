@@ -27,6 +27,7 @@ from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
+from gossipsa.core.model._uplink import UplinkChecked
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, OwnedClientChanged, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
@@ -365,6 +366,10 @@ class Gateway:
             case inputs.FrameReceived():
                 self._hear(event.data, None, now_ns)
                 return
+            case UplinkChecked(works=works):
+                self._clients.uplink.checked(works=works, now_ns=now_ns)
+                self._is_probe_only = True
+                return
         self._is_about_clients = True
         match event:
             case inputs.Started():
@@ -515,7 +520,6 @@ class Gateway:
             self._is_about_clients = True
             self._drain_state.track(has_failed=tracker.must_drain)
             self._apply_drain_state(now_ns)
-            self._clients.service_addresses.review_now(now_ns=now_ns)
 
     def _apply_drain_state(self, now_ns: int) -> None:
         """Start or stop draining if the reasons have changed, and announce that to the mesh."""
@@ -527,6 +531,8 @@ class Gateway:
             )
             self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             self._clients.drain(draining=bool(reasons), now_ns=now_ns)
+            self._is_about_clients = True
+        self._clients.service_addresses.evacuate(is_faulty=self._drain_state.is_faulty)
 
     # The end of a run
 

@@ -163,7 +163,7 @@ class MembershipChanges:
     def _stand_down(self, name: GatewayName, now_ns: int) -> None:
         """The mesh has expelled this gateway, so a silent member is not dead: take nothing over from it."""
         self._clients.drop_kept(now_ns=now_ns)
-        self._clients.gateway_left(name, now_ns=now_ns)
+        self._clients.gateway_unreachable(name, now_ns=now_ns)
 
     def _withdraw_from_mesh(self, now_ns: int) -> None:
         """Stop using the mesh and drop all copies, because a newer host has this gateway's name.

@@ -42,6 +42,7 @@ from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.flows.replication import FlowReplication
 from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
@@ -87,6 +88,7 @@ class Parts:
         self.has_joined = False
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
+        self.uplink = Uplink()
         self.cases = ClientContexts(replicator)
         self.attaching = Attaching(replicator, outbox)
         self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
@@ -106,6 +108,7 @@ class Parts:
             peers=peers,
             copies=replicator,
             awaited=self._awaited,
+            uplink=self.uplink,
             outbox=outbox,
             entropy=entropy,
         )
@@ -127,6 +130,7 @@ class Parts:
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
+            uplink=self.uplink,
             outbox=outbox,
             random=random,
             entropy=entropy,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, closing
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -87,6 +87,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
 if TYPE_CHECKING:
+    from gossipsa.daemon._link_watch import LinkWatch
     from gossipsa.daemon.radius import RadiusAccounting
 
 _FAREWELL_S = 0.5
@@ -154,6 +155,7 @@ class Service:
         self._track = TrackWatch(
             lambda: self._reloader.configuration.track, reloaded=self._reloader.wait, tell=self._tell
         )
+        self._links = self._open_links(resources)
         self._is_drained = is_drained(configuration.state_directory)
         self._renewed = read_renewed(configuration.state_directory)
         self._state = StateKeeper(configuration.state_directory, report=log.report)
@@ -286,6 +288,14 @@ class Service:
         self._guards.note(effect)
         self._move_guards.note(effect)
 
+    def _open_links(self, resources: ExitStack) -> LinkWatch | None:
+        if self._reloader.configuration.xfrm is None:
+            return None
+        # Imported late: it loads pyroute2, which the in-memory kernel does not need.
+        from gossipsa.daemon._link_watch import LinkWatch  # noqa: PLC0415
+
+        return resources.enter_context(closing(LinkWatch(lambda: self._reloader.configuration)))
+
     def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
         if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
             return None
@@ -348,6 +358,8 @@ class Service:
         Clients stay where they are: a gateway keeps serving its own clients without gossipsa.
         """
         inputs = self._loop.inputs
+        if self._links is not None:
+            await self._links.check_first()
         async with trio.open_nursery() as nursery:
             await nursery.start(self._guards.run)
             for part in (
@@ -386,6 +398,8 @@ class Service:
             await self._addresses.start(nursery)
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
             await nursery.start(self._track.run)
+            if self._links is not None:
+                nursery.start_soon(self._links.run, self._tell, self._track.note_interfaces)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._flows.run)
             if self._is_drained:

@@ -43,12 +43,21 @@ class TrackWatch:
         self._tell = tell
         self._settings = settings()
         self._problems: dict[str, str] = {}
+        self._watched: dict[str, str] = {}
+        """The results of `LinkWatch`, by the name of the check."""
         self._prompt, self._prompts = trio.open_memory_channel[None](1)
 
     def recheck_links(self) -> None:
         """Have the links and routes queried, as if the kernel had announced a change. Never blocks."""
         with suppress(trio.WouldBlock):
             self._prompt.send_nowait(None)
+
+    async def note_interfaces(self, problems: Mapping[str, str]) -> None:
+        """Add the problem of each interface that `LinkWatch` checks to the results."""
+        watched = {f"interface {name}": problem for name, problem in problems.items()}
+        if watched != self._watched:
+            self._watched = watched
+            await self._report()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. It counts as started once the core has been told which checks there are."""
@@ -94,9 +103,10 @@ class TrackWatch:
             await self._report()
 
     async def _report(self) -> None:
-        settings, links = self._settings, _link_names(self._settings)
+        settings, links = self._settings, (*_link_names(self._settings), *self._watched)
         results = []
-        for name, problem in self._problems.items():
+        for name in self._problems | self._watched:
+            problem = self._problems.get(name) or self._watched.get(name, "")
             # Another gateway may run the same check up to one interval later, and then wait for the timeout.
             runs = 0 if name in links else 1
             down_s = settings.down_delay_s + runs * (settings.fall - 1) * settings.interval_s

@@ -45,7 +45,7 @@ def test_gateway_that_is_back_in_time_has_its_clients_and_copies_again() -> None
     assert not any("copies-expired" in note.text for note in cluster.trace.notes)
 
 
-def test_gateway_that_was_suspected_before_it_left_is_asked_for_no_sign_of_life() -> None:
+def test_gateway_that_was_suspected_before_it_left_is_probed_slowly_and_keeps_its_client() -> None:
     asked = []
 
     class Noting(Driver):
@@ -62,7 +62,8 @@ def test_gateway_that_was_suspected_before_it_left_is_asked_for_no_sign_of_life(
     assert asked
     asked.clear()
     cluster.run_for(5 * SECOND_NS)
-    assert asked == []
+    assert 0 < len(asked) <= 2 * 11
+    assert cluster.gateway_of(cluster.clients["c1"]).name == "g1"
 
 
 def test_taker_that_leaves_is_followed_by_the_next_one_at_once() -> None:

@@ -24,7 +24,11 @@ class TrackSettings:
     """
 
     interfaces: tuple[str, ...] = ()
-    """Interfaces that must be up and have a carrier, such as `["eth1"]`; at most 16."""
+    """Interfaces that must be up and have a carrier, such as `["eth1"]`; at most 16. The links over
+    which clients arrive, and those of linked addresses, are tracked without being listed."""
+    probe_routers: bool = True
+    """Whether a tracked link also fails when its routers stop answering ARP or neighbour solicitations, which
+    are sent five times a second. This finds a link that keeps its carrier but passes no traffic."""
     routes: tuple[IpAddress, ...] = ()
     """Addresses to which the kernel must have a route, such as `["10.0.0.1"]`; at most 16. A default route
     does not count, nor does a route over a link without a carrier. Nothing is sent to these addresses."""

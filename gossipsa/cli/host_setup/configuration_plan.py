@@ -22,6 +22,7 @@ from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
 from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.survey import HostSurvey, configured_vici
 from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key, toml_text
+from gossipsa.cli.host_setup.track_plan import routed_links
 from gossipsa.cli.new_configuration import configuration_text
 from gossipsa.config_table import read_toml
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
@@ -118,6 +119,12 @@ def _start_file(plan: Plan, editor: _Editor, survey: HostSurvey, options: SetupO
         Change(
             f'[gateway] listen = "{listen}"', "The mesh port. Open it for UDP and TCP between the gateways."
         )
+    )
+    editor.add(
+        "track",
+        "interfaces",
+        routed_links(survey, listen.address),
+        "Clients move to a standby when one of these links fails. Remove those that clients do not need.",
     )
     if accepting is not None:
         editor.set("ike", "addresses", [str(accepting)], "charon's connections accept clients here.")

@@ -7,24 +7,32 @@ from collections.abc import Iterator
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.cli.host_setup.toml_edit import toml_text
 from gossipsa.daemon.config import Configuration
+from gossipsa.identifiers import IpAddress
 
 _LOCAL_PREFIXES = ("docker", "br-", "virbr", "lxcbr", "podman", "dummy", "gossipsa")
 """Interfaces that lead only to this host's own containers, guests or addresses."""
 _PROPOSED_MAX = 4
 
 
+def routed_links(survey: HostSurvey, mesh: IpAddress) -> list[str]:
+    """The links that a new configuration tracks: those with a router, other than the link of the mesh."""
+    routed = {name for _, name in survey.routers}
+    return [name for name in _other_links(survey, (mesh,)) if name in routed][:_PROPOSED_MAX]
+
+
+def _other_links(survey: HostSurvey, mesh: tuple[IpAddress, ...]) -> list[str]:
+    # Without the link that carries the mesh, a gateway is declared dead anyway.
+    excluded = {"lo", *(each.interface for each in survey.addresses if each.address in mesh)}
+    names = dict.fromkeys(each.interface for each in survey.addresses)
+    return [name for name in names if name not in excluded and not name.startswith(_LOCAL_PREFIXES)]
+
+
 def proposal(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
     """The lines to add, unless checks are configured. Only the operator knows which links clients need."""
     if configuration.track.has_any:
         return
-    # Without the link that carries the mesh, a gateway is declared dead anyway.
     mesh = (configuration.listen.address, configuration.gateway.mesh_endpoint.address)
-    excluded = {"lo", *(each.interface for each in survey.addresses if each.address in mesh)}
-    interfaces = [
-        name
-        for name in dict.fromkeys(each.interface for each in survey.addresses)
-        if name not in excluded and not name.startswith(_LOCAL_PREFIXES)
-    ][:_PROPOSED_MAX]
+    interfaces = _other_links(survey, mesh)[:_PROPOSED_MAX]
     if not interfaces:
         return
     routers = [str(address) for address, name in survey.routers if name in interfaces][:_PROPOSED_MAX]

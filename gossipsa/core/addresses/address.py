@@ -22,6 +22,7 @@ class ServiceAddress:
         "epoch",
         "heard_ns",
         "heirs",
+        "is_cut_off",
         "is_dead",
         "is_pinned",
         "is_silent",
@@ -81,6 +82,8 @@ class ServiceAddress:
         """When we last released clients of this address."""
         self.keepers: tuple[GatewayName, ...] = ()
         """The replicas of those released clients."""
+        self.is_cut_off = False
+        """True if we last removed the address because our uplink was down, and kept its clients."""
         self.is_pinned = False
         self.returns = 0
         """How often we have failed the address back to its home gateway."""

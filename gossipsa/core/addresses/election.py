@@ -92,7 +92,12 @@ class Election(AddressComponent):
     def liveness_of(self, known: ServiceAddress, name: GatewayName) -> IkeLiveness:
         # A gateway that only wants an unheld address is alive, so do not probe its own addresses.
         addresses = self._peers.ike_addresses(name) if name in known.claims else ()
-        return IkeLiveness(name, tuple(dict.fromkeys((known.address, *addresses))), settings=self._takeover)
+        return IkeLiveness(
+            name,
+            tuple(dict.fromkeys((known.address, *addresses))),
+            settings=self._takeover,
+            uplink=self._uplink,
+        )
 
     def forget(self, known: ServiceAddress) -> None:
         known.doubted = known.liveness = known.rival = known.passed_to = None

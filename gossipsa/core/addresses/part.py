@@ -7,6 +7,7 @@ import msgspec
 from gossipsa.core.addresses.served_clients import AddressClients
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.table import AddressTable
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
@@ -26,6 +27,7 @@ class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
     clients: AddressClients
     outbox: Outbox
     """Collects effects, messages and events."""
+    uplink: Uplink = msgspec.field(default_factory=Uplink)
 
 
 class AddressComponent:
@@ -40,3 +42,4 @@ class AddressComponent:
         self._standbys = shared.takers
         self._clients = shared.clients
         self._outbox = shared.outbox
+        self._uplink = shared.uplink

@@ -32,6 +32,14 @@ class PlannedPasses(AddressComponent):
         standbys = filter(self._peers.is_healthy_enough, self._standbys.order(known.address))
         return next((name for name in standbys if self._could_serve_all(known, name, now_ns)), None)
 
+    def refuge(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+        """For a gateway that cannot serve: the standby that could serve most clients of the address."""
+        standbys = [*filter(self._peers.is_healthy_enough, self._standbys.order(known.address))]
+        if not standbys:
+            return None
+        kept = self._clients.count((known.address,), now_ns)[known.address].kept
+        return max(standbys, key=kept.__getitem__)
+
     def keeper(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """The first standby with copies of clients that were just lost here, if no others use the address."""
         if not known.keepers or now_ns - known.lost_ns >= _LOST_NS or self._clients.has_any(known.address):
@@ -53,7 +61,9 @@ class PlannedPasses(AddressComponent):
 
     def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
         """True if the gateway has copies of all the address's clients, which only the holder can reach."""
-        if not self._clients.has_copies(known.address, name):
+        if not self._clients.has_copies(known.address, name) or self._clients.has_unchecked(
+            known.address, name
+        ):
             return False
         is_overdue = now_ns - known.since_ns >= _ARRIVING_NS
         return is_overdue or self._clients.has_copies_of_awaited(known.address, name)

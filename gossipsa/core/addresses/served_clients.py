@@ -67,6 +67,12 @@ class AddressClients:
             return not self.has_any(address)
         return all(owned.could_be_taken_by(holder) for owned in self._copies.owned_at(address))
 
+    def has_unchecked(self, address: IpAddress, name: GatewayName) -> bool:
+        """True if a gateway has yet to check a copy, as it does once its IKE daemon has started."""
+        holder = self._peers.holder(name)
+        copies = (owned.copies.get(holder) for owned in self._copies.owned_at(address) if holder)
+        return any(copy is not None and copy.is_unchecked for copy in copies)
+
     def has_copies_of_awaited(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway has copies of all clients of the address that are waiting to be taken over.
 

@@ -1,10 +1,10 @@
 """Runs the state machine of each service address (states.py), and connects it to the rest of the core.
 
 Moving an address moves all its clients at once, so the conditions are stricter than for a single client. The
-mesh must have declared the holder dead. No IKE daemon may answer at the service address or at the holder's
-own address. It must be our turn among the standbys. And the other standbys that we ask must get no answer to
-their probes either. Any answer is a veto. The probes must come first, because once we have the address, our
-own IKE daemon would answer them.
+holder must be declared dead or have left the mesh. No IKE daemon may answer at the service address or at the
+holder's own address, although our uplink works. It must be our turn among the standbys. And the other
+standbys that we ask must get no answer to their probes either. Any answer is a veto. The probes must come
+first, because once we have the address, our own IKE daemon would answer them.
 
 As with clients, epochs decide between two holders after a partition. The one with the lower epoch gives up
 the address and its clients, unless it serves clients and the other serves none.
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from gossipsa.core.addresses._vacancies import PASSING_NS, Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
@@ -29,6 +30,7 @@ from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
     AddressClaim,
     AddressMessage,
@@ -66,11 +68,13 @@ _HEARING_MAX_NS = 10 * _S
 _REVIEW_NS = 1 * _S
 _TAKING_NS = 15 * _S
 """How long another standby has to take an address before we watch it again."""
-_PASSING_NS = 5 * _S
 _FAILED_NS = 30 * _S
 """Delay before retrying after our own host failed to add an address."""
 _LEAVE_AGAIN_NS = 1 * _S
 _RETRY_NS = 5 * _S
+_DRAIN_REVIEW_NS = 100 * _MS
+_CUT_OFF_NS = 2 * _S
+"""If the uplink is down this soon after a standby was declared dead, that standby is presumably alive."""
 
 
 class ServiceAddresses(AddressComponent):
@@ -90,6 +94,7 @@ class ServiceAddresses(AddressComponent):
         awaited: Awaited,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
+        uplink: Uplink | None = None,
     ) -> None:
         shared = AddressDependencies(
             me=me,
@@ -99,6 +104,7 @@ class ServiceAddresses(AddressComponent):
             takers=Standbys(peers=peers, settings=settings.replication),
             clients=AddressClients(copies, awaited=awaited, peers=peers),
             outbox=outbox,
+            uplink=uplink or Uplink(),
         )
         super().__init__(shared)
         self._priority = AddressPriority(shared)
@@ -117,6 +123,7 @@ class ServiceAddresses(AddressComponent):
             can_take=self._can_take,
             fire=self._fire,
         )
+        self._vacancies = Vacancies(shared, election=self._election, priority=self._priority, fire=self._fire)
         self._pending_releases = PendingReleases(shared)
         self._acquired: list[IpAddress] = []
         self._regained: dict[IpAddress, GatewayInstance] = {}
@@ -126,6 +133,10 @@ class ServiceAddresses(AddressComponent):
         self._settled_ns = 0
         """Until then, the IKE daemon may have clients that we do not know of."""
         self._is_draining = False
+        self._is_faulty = False
+        self._drain_review_ns: int | None = None
+        self._failed_ns: dict[GatewayName, int] = {}
+        """When each recently failed gateway was declared dead."""
         self._first_ns: int | None = None
         self._came_ns = 0
         """When a gateway last became reachable."""
@@ -168,6 +179,7 @@ class ServiceAddresses(AddressComponent):
             return None
         return earliest(
             self._review_ns,
+            self._drain_review_ns,
             self._timers.next_deadline_ns(),
             self.paths.next_deadline_ns(),
             self._pending_releases.next_deadline_ns(),
@@ -184,8 +196,6 @@ class ServiceAddresses(AddressComponent):
 
     def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
         """Note whether the IKE daemon runs. Without it, we take no further address.
-
-        Addresses that are already here stay, because the kernel keeps forwarding.
 
         Args:
             has_clients: the IKE daemon may have clients for which there is no record yet.
@@ -205,9 +215,14 @@ class ServiceAddresses(AddressComponent):
     def drain(self, *, draining: bool) -> None:
         """Start or stop draining. A draining gateway takes no address, and passes its own to standbys."""
         self._is_draining = draining
+        self._drain_review_ns = self._now_ns if draining else None
+
+    def evacuate(self, *, is_faulty: bool) -> None:
+        """Note whether the gateway is unable to serve. Its drain then waits for no pin and no copy."""
+        self._is_faulty = is_faulty
 
     def review_now(self, *, now_ns: int) -> None:
-        """Bring the periodic review forward, so that a drain passes the addresses on at once."""
+        """Bring the periodic review forward."""
         self._review_ns = now_ns
 
     def handle(self, event: AddressInput, *, now_ns: int) -> None:
@@ -242,10 +257,11 @@ class ServiceAddresses(AddressComponent):
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._came_ns = now_ns
+        self._failed_ns.pop(name, None)
         self._planned.gateway_alive(name, now_ns=now_ns)
         if self._settings.has_any:
             self._news.tell(name)
-        self._holder_alive(name, now_ns)
+        self.stop_watching(name, now_ns=now_ns)
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
         """Advertise our addresses to the new instance, even if its predecessor was never declared dead."""
@@ -258,6 +274,11 @@ class ServiceAddresses(AddressComponent):
                 self._election.doubt(known, name, now_ns)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
+        if self._settings.has_any:
+            self._failed_ns[name] = now_ns
+        self._elect_successor(name, now_ns)
+
+    def _elect_successor(self, name: GatewayName, now_ns: int) -> None:
         self._gateway_lost(name, now_ns)
         for known in self._known.held_by(name):
             if self._priority.has_one(known):
@@ -267,9 +288,17 @@ class ServiceAddresses(AddressComponent):
                     known.turn_ns = now_ns + self._priority.wait_ns(known)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
-        """Handle a graceful departure. The gateway keeps its addresses, as it keeps its clients."""
-        self._gateway_lost(name, now_ns)
-        self._holder_alive(name, now_ns)
+        """Handle a graceful departure. The gateway keeps its addresses while its IKE daemon answers."""
+        self.stop_watching(name, now_ns=now_ns)
+        self._elect_successor(name, now_ns)
+        for known in self._known.held_by(name):
+            # The host was running a moment ago, which vetoes a takeover as an answered probe does.
+            self._election.ike_answered(name, known.address, now_ns=now_ns)
+
+    def stop_watching(self, name: GatewayName, *, now_ns: int) -> None:
+        """End the elections for a gateway's addresses."""
+        for known in [each for each in self._known if each.doubted == name]:
+            self._fire(known, AddressEvent.WELL, now_ns)
 
     def hear(self, sender: GatewayInstance, message: AddressMessage, *, now_ns: int) -> None:
         """Handle an address message from another gateway."""
@@ -295,6 +324,8 @@ class ServiceAddresses(AddressComponent):
         if now_ns >= self._review_ns:
             self._review_ns = now_ns + _REVIEW_NS
             self._review(now_ns)
+        elif self._drain_review_ns is not None and now_ns >= self._drain_review_ns:
+            self._pass_due(now_ns)
 
     def start(self, *, now_ns: int) -> None:
         """Start the timers, and the wait for other gateways' advertisements."""
@@ -315,7 +346,10 @@ class ServiceAddresses(AddressComponent):
         self._fire(known, AddressEvent.FOUND, now_ns)
 
     def _carry_out(self, request: AddressRequested, now_ns: int) -> None:
-        """Move, pin or unpin an address that we hold, on an operator's request."""
+        """Move, pin or unpin an address that we hold, or take one by force, on an operator's request."""
+        if request.action is AddressAction.TAKE:
+            self._force(request.address, now_ns)
+            return
         known = self._known.get(request.address)
         if known is None or known.state is not AddressState.HELD:
             return
@@ -328,6 +362,17 @@ class ServiceAddresses(AddressComponent):
             self._remember_pins()
             self._news.changed()
 
+    def _force(self, address: IpAddress, now_ns: int) -> None:
+        if self._has_ike_daemon and self._settings.can_hold(address):
+            known = self._known.meet(address)
+            if not any(map(self._peers.is_live, known.claims)):
+                self._fire(known, AddressEvent.FORCED, now_ns)
+
+    def _unpin(self, known: ServiceAddress) -> None:
+        if known.is_pinned:
+            known.is_pinned = False
+            self._remember_pins()
+
     def _remember_pins(self) -> None:
         self._outbox.do(RememberPins(addresses=tuple(each.address for each in self._known if each.is_pinned)))
 
@@ -339,7 +384,12 @@ class ServiceAddresses(AddressComponent):
             self._fire(known, AddressEvent.PASSED, now_ns)
 
     def _can_take(self, known: ServiceAddress) -> bool:
-        return self._has_ike_daemon and not self._is_draining and self._settings.can_hold(known.address)
+        # A drained gateway still takes back an address that it has removed and no standby has taken.
+        is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
+        return is_willing and self._can_serve(known)
+
+    def _can_serve(self, known: ServiceAddress) -> bool:
+        return self._has_ike_daemon and not self._uplink.is_down and self._settings.can_hold(known.address)
 
     # The state machine
 
@@ -351,7 +401,7 @@ class ServiceAddresses(AddressComponent):
         elif event is AddressEvent.DUE and known.holder is None and known.doubted != self._me.gateway:
             # The address had no holder, and the gateway that wanted it failed. No death is awaited.
             event = AddressEvent.WELL
-            known.left_ns = now_ns - _PASSING_NS
+            known.left_ns = now_ns - PASSING_NS
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -362,22 +412,24 @@ class ServiceAddresses(AddressComponent):
         match after:
             case AddressState.ELSEWHERE:
                 self._election.forget(known)
+                self._unpin(known)
+                known.is_cut_off = False
             case AddressState.WATCHED:
                 if event is AddressEvent.VETOED:
                     known.turn_ns = now_ns + self._takeover.claim_retry_ns
             case AddressState.ASKED:
                 self._election.ask(known, now_ns)
             case AddressState.TAKING:
-                if event is AddressEvent.GIVEN:
+                if event is not AddressEvent.GRANTED:
                     known.epoch = Epoch.above(known.highest.counter, self._me.boot)
-                    known.reason = HoldReason.PASSED
+                    known.reason = HoldReason.PASSED if event is AddressEvent.GIVEN else HoldReason.TAKEN
                 self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
             case AddressState.HELD:
                 self._hold(known, event, now_ns)
             case AddressState.LEAVING:
-                if known.is_pinned:
-                    known.is_pinned = False
-                    self._remember_pins()
+                known.is_cut_off = event is AddressEvent.CUT_OFF
+                if not known.is_cut_off:
+                    self._unpin(known)
                 self._news.changed()
                 self.paths.address_left(known.address)
                 self._outbox.do(LeaveAddress(address=known.address))
@@ -419,6 +471,15 @@ class ServiceAddresses(AddressComponent):
             # Retry sooner if the address has no holder, because then no other standby is next in turn.
             # mark: unheld-address-retried
             wait_ns = _RETRY_NS if known.holder is None else _FAILED_NS
+        elif (
+            event is AddressEvent.LEFT
+            and known.is_cut_off
+            and not any(map(self._peers.is_live, known.claims))
+        ):
+            # The clients stay. When the uplink is back, we take the address unless it answers elsewhere.
+            self._outbox.report("address-left", detail=f"{known.address}: the uplink is down")
+            wait_ns, known.heirs = 0, ()
+            self._want_back(known, now_ns)
         elif event is AddressEvent.LEFT:
             self._pending_releases.begin(known.address, now_ns=now_ns)
             self._outbox.report("address-left", gateway=known.passed_to, detail=str(known.address))
@@ -428,13 +489,16 @@ class ServiceAddresses(AddressComponent):
                     self._outbox.send(known.holder, GiveUpAddress(address=known.address, epoch=known.epoch))
                 self._fire(known, AddressEvent.CLAIMED, now_ns)
                 return
-            wait_ns = _PASSING_NS
+            wait_ns = PASSING_NS
             self._outbox.send(known.passed_to, PassAddress(address=known.address, epoch=known.epoch))
             # If the target does not take the address, we take it back.
-            known.doubted, known.is_dead = self._me.gateway, True
-            known.liveness = self._election.liveness_of(known, self._me.gateway)
-            known.turn_ns = now_ns
+            self._want_back(known, now_ns)
         self._timers.set(known.address, now_ns + wait_ns)
+
+    def _want_back(self, known: ServiceAddress, now_ns: int) -> None:
+        known.doubted, known.is_dead = self._me.gateway, True
+        known.liveness = self._election.liveness_of(known, self._me.gateway)
+        known.turn_ns = now_ns
 
     def _failed(self, known: ServiceAddress, reason: str, now_ns: int) -> None:
         self._outbox.report("address-failed", detail=f"{known.address}: {reason}")
@@ -527,7 +591,8 @@ class ServiceAddresses(AddressComponent):
         if sender.gateway in known.claims:
             self._withdraw_claim(known, sender.gateway, now_ns)
         known.promised = max(known.promised, epoch)
-        if not self._can_take(known):
+        # The sender has already released the clients. If our drain has crossed its message, we pass them on.
+        if not self._can_serve(known):
             self._outbox.send(sender.gateway, GiveUpAddress(address=address, epoch=epoch))
             return
         known.passed_to = sender.gateway
@@ -543,10 +608,6 @@ class ServiceAddresses(AddressComponent):
             if known.state is AddressState.YIELDED and name in (known.rival, known.passed_to):
                 self._fire(known, AddressEvent.DUE, now_ns)
 
-    def _holder_alive(self, name: GatewayName, now_ns: int) -> None:
-        for known in [each for each in self._known if each.doubted == name]:
-            self._fire(known, AddressEvent.WELL, now_ns)
-
     # Periodic review
 
     def _review(self, now_ns: int) -> None:
@@ -554,41 +615,35 @@ class ServiceAddresses(AddressComponent):
         # mark: pending-releases-reviewed
         self._pending_releases.review(now_ns=now_ns)
         self._news.review()
+        self._withdraw_if_cut_off(now_ns)
+        self._pass_due(now_ns)
+        if self._has_host_addresses and self._has_heard_all(now_ns):
+            self._vacancies.review(now_ns=now_ns)
+
+    def _withdraw_if_cut_off(self, now_ns: int) -> None:
+        """Remove the addresses that a standby may be taking, to stop answering ARP for linked ones."""
+        self._failed_ns = {
+            name: at_ns for name, at_ns in self._failed_ns.items() if now_ns - at_ns < _CUT_OFF_NS
+        }
+        for known in self._known.held() if self._uplink.is_down else ():
+            if any(name in self._failed_ns for name in self._standbys.able(known.address)):
+                self._fire(known, AddressEvent.CUT_OFF, now_ns)
+
+    def _pass_due(self, now_ns: int) -> None:
         for known in self._known.held():
             self._pass_if_due(known, now_ns)
-        if self._has_host_addresses and self._has_heard_all(now_ns):
-            for address in self._settings.own:
-                known = self._known.meet(address)
-                if known.state is AddressState.ELSEWHERE and not any(map(self._peers.is_live, known.claims)):
-                    self._want(known, now_ns)
-            for known in self._known:
-                # mark: address-left-to-next-standby
-                if known.state is AddressState.ELSEWHERE and self._is_left_to_us(known, now_ns):
-                    self._want(known, now_ns)
-
-    def _want(self, known: ServiceAddress, now_ns: int) -> None:
-        """Start an election for an address that has no known holder."""
-        self._election.doubt(known, self._me.gateway, now_ns)
-        known.is_dead = True
-        known.turn_ns = now_ns
-
-    def _is_left_to_us(self, known: ServiceAddress, now_ns: int) -> bool:
-        """True if it is our turn to take an address that its holder lost, as in a reboot too quick to detect.
-
-        The wait is long enough for a planned move to finish first.
-        """
-        if known.left_ns is None or not self._priority.has_one(known):
-            return False
-        return now_ns >= known.left_ns + _PASSING_NS + self._priority.wait_ns(known)
+        is_waiting = self._is_draining and self._known.held()
+        self._drain_review_ns = now_ns + _DRAIN_REVIEW_NS if is_waiting else None
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
         """Pass an address on if it should follow lost clients, leave for a drain, or fail back."""
-        if known.is_pinned:
+        if known.is_pinned and not self._is_faulty:
             return
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:
-            # Without an IKE daemon the address stays: the kernel forwards, and a move affects all clients.
-            to = self._planned.heir(known, now_ns) if self._has_ike_daemon else None
+            to = self._planned.heir(known, now_ns)
+            if to is None and self._is_faulty:
+                to = self._planned.refuge(known, now_ns)
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None

@@ -54,6 +54,10 @@ class AddressEvent(Enum):
     """The holder passes the address to us."""
     PASSED = "passed"
     """We pass the address to another gateway."""
+    CUT_OFF = "cut off"
+    """Our uplink is down and a standby has fallen silent, so that standby may be taking the address."""
+    FORCED = "forced"
+    """The operator makes us take the address."""
     LEFT = "left"
     DUE = "due"
     """The wait in the state YIELDED has ended."""
@@ -64,6 +68,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
         AddressEvent.DOUBTED: AddressState.WATCHED,
         AddressEvent.FOUND: AddressState.HELD,
         AddressEvent.GIVEN: AddressState.TAKING,
+        AddressEvent.FORCED: AddressState.TAKING,
     },
     AddressState.WATCHED: {
         AddressEvent.WELL: AddressState.ELSEWHERE,
@@ -72,6 +77,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
         AddressEvent.CLAIMED: AddressState.ELSEWHERE,
         AddressEvent.FOUND: AddressState.HELD,
         AddressEvent.GIVEN: AddressState.TAKING,
+        AddressEvent.FORCED: AddressState.TAKING,
     },
     AddressState.ASKED: {
         AddressEvent.WELL: AddressState.ELSEWHERE,
@@ -80,6 +86,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
         AddressEvent.OUTBID: AddressState.YIELDED,
         AddressEvent.CLAIMED: AddressState.ELSEWHERE,
         AddressEvent.GIVEN: AddressState.TAKING,
+        AddressEvent.FORCED: AddressState.TAKING,
     },
     AddressState.TAKING: {
         AddressEvent.TAKEN: AddressState.HELD,
@@ -91,6 +98,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
     AddressState.HELD: {
         AddressEvent.CLAIMED: AddressState.LEAVING,
         AddressEvent.PASSED: AddressState.LEAVING,
+        AddressEvent.CUT_OFF: AddressState.LEAVING,
     },
     AddressState.LEAVING: {
         AddressEvent.LEFT: AddressState.YIELDED,
@@ -100,6 +108,7 @@ TRANSITIONS: Mapping[AddressState, Mapping[AddressEvent, AddressState]] = {
         AddressEvent.CLAIMED: AddressState.ELSEWHERE,
         AddressEvent.DUE: AddressState.WATCHED,
         AddressEvent.GIVEN: AddressState.TAKING,
+        AddressEvent.FORCED: AddressState.TAKING,
     },
 }
 

@@ -65,6 +65,7 @@ class Coordinator(FailoverComponent):
             calls_client_of=calls_client_of,
             open_doors=open_doors,
             is_vetoed=self._dead_gateways.is_vetoed,
+            paused_until_ns=self._dead_gateways.paused_until_ns,
         )
 
     # Queries
@@ -197,9 +198,10 @@ class Coordinator(FailoverComponent):
             self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
 
     def gateway_left(self, name: GatewayName, *, now_ns: int) -> None:
-        """Handle a gateway that left the mesh. Its clients stay with it, even if it was suspected before."""
+        """Handle a gateway that left the mesh. Its clients stay with it while its IKE daemon answers."""
         self._gateway_lost(name, now_ns)
-        self._dead_gateways.forget(name)
+        if not self._is_leaving:
+            self._dead_gateways.left(name)
 
     def gateway_restarted(self, name: GatewayName, *, now_ns: int) -> None:
         """Handle a new instance of a gateway. The old instance's claims and any suspicion of it are void."""
@@ -235,7 +237,7 @@ class Coordinator(FailoverComponent):
 
         No other gateway can reach those clients, so there is no reason to wait for nearer replicas.
         """
-        self._dead_gateways.order_anew()
+        self._dead_gateways.address_came(address)
         idle = [context.client for context in self._contexts.takeovers() if context.state in _IDLE]
         idle.sort(key=self._store.activity, reverse=True)
         self._backlog.begin(partial(self._take_with_address, address), idle, now_ns=now_ns)

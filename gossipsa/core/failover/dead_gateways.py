@@ -1,14 +1,14 @@
 """Tracks gateways that are suspected, dead or have left, and decides when their clients are taken over.
 
-`DeadGateways` handles gateways that are suspected or declared dead. Membership only shows that gossipsa is
-silent there. The IKE daemon may still be serving its clients, so no takeover begins while it answers.
+`DeadGateways` handles gateways that are suspected, are declared dead or have left. Membership only shows that
+gossipsa is silent there. The IKE daemon may still be serving its clients, so no takeover begins while it
+answers.
 
 `IkeLiveness` sends the liveness probes to one such IKE daemon. Probing starts with the suspicion, so that it
 overlaps failure detection and does not delay the takeover.
 
-`LeftGateways` handles gateways that left the mesh in an orderly way. Their clients stay with the IKE daemon
-there. The copies are kept because gossipsa may only be restarting, and needs them to adopt its clients. They
-contain keys, so they expire.
+`LeftGateways` expires the copies of gateways that left the mesh in an orderly way, because they contain keys.
+Until then they serve a failover, or a restarted gossipsa that adopts its clients.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from enum import Enum
 
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.core.model.settings import TakeoverSettings
@@ -30,10 +31,21 @@ _RECORDS_READ = 16
 _BEGUN_AT_ONCE = 64
 """Takeovers begun in one tick, about 3 ms of work. This bounds how long the answers to the first claims, and
 so the first installations, have to wait."""
+_REJOINING_NS = 5_000_000_000
+"""After a partition has ended, membership finds the other gateways alive within this time."""
 
 
 class _DeadGateway:
-    __slots__ = ("begun", "failed", "liveness", "unbegun", "vetoed")
+    __slots__ = (
+        "begun",
+        "failed",
+        "has_left",
+        "is_unwitnessed",
+        "liveness",
+        "paused_until_ns",
+        "unbegun",
+        "vetoed",
+    )
 
     def __init__(self, liveness: IkeLiveness, unbegun: PendingTakeovers) -> None:
         self.liveness = liveness
@@ -41,6 +53,11 @@ class _DeadGateway:
         self.failed = False
         self.begun = False
         self.vetoed = False
+        self.has_left = False
+        self.is_unwitnessed = False
+        """True if no other gateway was live during the takeover, so that this one may be cut off instead."""
+        self.paused_until_ns: int | None = None
+        """Set when the IKE daemon answers again after the takeover has begun."""
 
 
 class DeadGateways(FailoverComponent):
@@ -55,6 +72,7 @@ class DeadGateways(FailoverComponent):
     ) -> None:
         super().__init__(shared)
         self._priority = turns
+        self._uplink = shared.uplink
         self._awaits_clients_of = awaits_clients_of
         self._gateways: dict[GatewayName, _DeadGateway] = {}
 
@@ -103,6 +121,31 @@ class DeadGateways(FailoverComponent):
         if name not in self._gateways:
             self._watch(name)
         self._gateways[name].failed = True
+        if all(other == self._me.gateway for other in self._peers.live()):
+            for dead in self._gateways.values():
+                dead.is_unwitnessed = True
+
+    def left(self, name: GatewayName) -> None:
+        """Watch a gateway that has left the mesh. Its clients fail over if its IKE daemon stops answering."""
+        self.forget(name)
+        self.failed(name)
+        self._gateways[name].has_left = True
+
+    def address_came(self, address: IpAddress) -> None:
+        """Begin the takeover of a service address's clients, even if their owner's IKE daemon answers."""
+        for name, dead in self._gateways.items():
+            if dead.failed and not dead.begun:
+                copies = ((client, self._store.peek(client)) for client in self._store.clients_of(name))
+                dead.unbegun.add(client for client, kept in copies if kept and kept.address == address)
+        self.order_anew()
+
+    def paused_until_ns(self, name: GatewayName) -> int:
+        """Until when no redirect is sent to a gateway's clients, because its IKE daemon answers again.
+
+        The pause is limited, because the answer may come from a rebooted host that has no clients.
+        """
+        dead = self._gateways.get(name)
+        return dead.paused_until_ns or 0 if dead is not None else 0
 
     def is_begun(self, name: GatewayName) -> bool:
         """True once the gateway is declared dead and its IKE daemon is silent too."""
@@ -130,18 +173,26 @@ class DeadGateways(FailoverComponent):
         dead = self._gateways.get(name)
         if dead is not None:
             dead.liveness.hear_answer(address, now_ns=now_ns)
+            if dead.begun and self._is_probed(name, dead) and address in self._peers.ike_addresses(name):
+                dead.paused_until_ns = now_ns + _REJOINING_NS
         return dead is not None
 
     def tick(self, *, room: int, now_ns: int) -> Iterator[ClientId]:
         """Send and evaluate probes, and yield the clients whose turn has come, up to `room` per gateway."""
         for name, dead in tuple(self._gateways.items()):
-            if dead.begun:
+            if dead.begun or dead.unbegun:
                 yield from dead.unbegun.take(min(room, _BEGUN_AT_ONCE), now_ns=now_ns)
-            else:
+            if self._is_probed(name, dead):
                 for probe in dead.liveness.tick(now_ns=now_ns):
                     self._outbox.do(probe)
-                if dead.failed:
-                    self._judge(name, dead, now_ns)
+            if dead.failed and not dead.begun:
+                self._judge(name, dead, now_ns)
+
+    def _is_probed(self, name: GatewayName, dead: _DeadGateway) -> bool:
+        """Without witnesses, probing continues during the takeover. It finds the end of a partition first."""
+        if not dead.begun:
+            return True
+        return dead.is_unwitnessed and dead.paused_until_ns is None and self._store.has_any_of(name)
 
     def next_deadline_ns(self, *, has_room: bool, now_ns: int) -> int | None:
         if not self._gateways:
@@ -149,7 +200,7 @@ class DeadGateways(FailoverComponent):
         deadlines = [
             dead.liveness.next_deadline_ns(round_trip_ns=self._peers.round_trip_ns(name), now_ns=now_ns)
             for name, dead in self._gateways.items()
-            if not dead.begun
+            if self._is_probed(name, dead)
         ]
         turn_ns = self._next_turn_ns() if has_room else None
         if turn_ns is not None:
@@ -170,7 +221,7 @@ class DeadGateways(FailoverComponent):
     def _watch(self, name: GatewayName) -> None:
         addresses = self._peers.ike_addresses(name) or self._addresses_in_records(name)
         self._gateways[name] = _DeadGateway(
-            IkeLiveness(name, addresses, settings=self._settings),
+            IkeLiveness(name, addresses, settings=self._settings, uplink=self._uplink),
             PendingTakeovers(name, store=self._store, turns=self._priority),
         )
 
@@ -190,7 +241,10 @@ class DeadGateways(FailoverComponent):
             del self._gateways[name]
             return
         verdict = dead.liveness.verdict(round_trip_ns=self._peers.round_trip_ns(name), now_ns=now_ns)
-        if verdict is IkeVerdict.ANSWERS and not dead.vetoed:
+        if dead.has_left and not dead.vetoed:
+            # Wait for a first answer. If a firewall drops probes, stopping gossipsa must not move clients.
+            dead.vetoed = verdict is IkeVerdict.ANSWERS
+        elif verdict is IkeVerdict.ANSWERS and not dead.vetoed:
             dead.vetoed = True
             self._outbox.report(
                 "takeover-vetoed",
@@ -275,8 +329,14 @@ class IkeLiveness:
     """Probes one gateway's IKE daemon, from the suspicion until the gateway recovers or is found silent."""
 
     def __init__(
-        self, gateway: GatewayName, addresses: tuple[IpAddress, ...], *, settings: TakeoverSettings
+        self,
+        gateway: GatewayName,
+        addresses: tuple[IpAddress, ...],
+        *,
+        settings: TakeoverSettings,
+        uplink: Uplink | None = None,
     ) -> None:
+        self._uplink = uplink or Uplink()
         self._gateway = gateway
         self._addresses = addresses
         self._settings = settings
@@ -319,7 +379,7 @@ class IkeLiveness:
             return IkeVerdict.UNDECIDED
         asked_ns = self._first_unanswered_ns
         wait_ns = 2 * round_trip_ns + self._settings.ike_probe_wait_ns
-        if asked_ns is not None and now_ns - asked_ns >= wait_ns:
+        if asked_ns is not None and self._uplink.has_worked(since_ns=asked_ns, for_ns=wait_ns, now_ns=now_ns):
             return IkeVerdict.SILENT
         return IkeVerdict.UNDECIDED
 

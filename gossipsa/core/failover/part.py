@@ -10,6 +10,7 @@ import msgspec
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
@@ -45,6 +46,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     random: Random
     entropy: Callable[[int], bytes]
     """Returns the given number of fresh random bytes."""
+    uplink: Uplink = msgspec.field(default_factory=Uplink)
 
 
 class FailoverComponent:

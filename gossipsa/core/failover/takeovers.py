@@ -48,6 +48,7 @@ class Takeovers(FailoverComponent):
         calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
         is_vetoed: Callable[[GatewayName], bool] = lambda _: False,
+        paused_until_ns: Callable[[GatewayName], int] = lambda _: 0,
     ) -> None:
         super().__init__(shared)
         self._priority = turns
@@ -55,6 +56,7 @@ class Takeovers(FailoverComponent):
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
+        self._paused_until_ns = paused_until_ns
         self._forwarding = EarlyForwarding(shared, numbers=numbers, before_sending=calls_client_of)
         self._installs = Installs(shared, numbers=numbers, forwarding=self._forwarding)
         self._slots = TakeoverSlots(shared, forwarding=self._forwarding)
@@ -298,12 +300,15 @@ class Takeovers(FailoverComponent):
         """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
         attempt, redirect = context.attempt, context.attempt.redirect
         assert redirect is not None
+        if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
+            self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
+            return
         # If the service address has moved on, give up at once: its new holder is waiting for this claim to
         # end.
         has_lost_address = attempt.with_address and not self._advertised_addresses.is_address_here(
             attempt.with_address
         )
-        sending = None if has_lost_address else redirect.next_sending()
+        sending = None if has_lost_address or self._is_owner_back(attempt) else redirect.next_sending()
         # mark: outdated-redirect-ended
         if self._retries.is_outdated(context):
             sending = None
@@ -326,6 +331,13 @@ class Takeovers(FailoverComponent):
                 )
         # Back off when responses are slow. Retransmissions would add to the load.
         self._contexts.wait(context, until_ns=now_ns + max(wait_ns, self._slots.overdue_ns))
+
+    def _is_owner_back(self, attempt: Attempt) -> bool:
+        """True if the instance that was declared dead is alive, and still has the client and its address."""
+        if attempt.released or attempt.consented or attempt.with_address:
+            return False
+        owner = GatewayInstance(attempt.owner, attempt.base.boot)
+        return self._peers.is_alive(attempt.owner) and self._peers.holder(attempt.owner) == owner
 
     def _commit(self, context: ClientContext, now_ns: int) -> None:
         """Enter `activating`: the client has answered, so this gateway owns it even if activation fails."""

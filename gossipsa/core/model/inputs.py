@@ -268,10 +268,12 @@ class AddressAction(Enum):
     MOVE = "move"
     PIN = "pin"
     UNPIN = "unpin"
+    TAKE = "take"
+    """Take the address without an election, unless a live member holds it."""
 
 
 class AddressRequested(AddressInput, frozen=True):
-    """The operator moves, pins or unpins a service address that this gateway holds."""
+    """The operator moves, pins or unpins a service address that this gateway holds, or takes one by force."""
 
     address: IpAddress
     action: AddressAction

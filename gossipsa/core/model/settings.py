@@ -108,11 +108,11 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     moves_at_once_max: int = 128
     """How many planned moves run at the same time during a drain or failback; 1 to 1024. Lower it to slow
     them down. A drain for a failed check of `[track]` uses `installs_at_once_max` if that is higher."""
-    ike_daemon_absence_ns: int = 10_000 * _MS
-    """If charon dies and is not back after this time, the gateway drains itself and takes over no clients
-    until charon returns; 500 ms to 1 h, or 0 for never. Keep it well above the time that a restart of charon
-    takes, because a move disturbs clients more than a restart. While charon is down, IKE messages go
-    unanswered, and clients that send ESP in UDP have no traffic."""
+    ike_daemon_absence_ns: int = 3_000 * _MS
+    """If charon dies or hangs and is not back after this time, the gateway moves its clients and service
+    addresses to standbys, and takes none over until charon returns; 500 ms to 1 h, or 0 for never. Keep it
+    above the time that a restart of charon takes. While charon is down, IKE messages go unanswered, and
+    clients that send ESP in UDP have no traffic."""
     return_after_ns: int = 0
     """Enables failback: once a gateway has been healthy for this long, the clients that had connected to it
     are moved back; 1 s to 7 days, or 0 for never. Failback is off by default, because it moves each client a

@@ -229,7 +229,14 @@ def test_pool_of_ipsec_conf_is_found(gateway: Gateway, written: str, network: st
     assert "firewall and NAT rules" in said
 
 
+def test_a_new_configuration_tracks_the_links_that_have_a_router(gateway: Gateway) -> None:
+    subprocess.run(["ip", "route", "add", "10.8.0.0/16", "via", "10.0.0.1"], check=True)
+    assert '[track] interfaces = ["lan"]' in gateway.init("--listen 192.0.2.10")
+    assert gateway.configuration.track.interfaces == ("lan",)
+
+
 def test_checks_are_proposed_until_some_are_configured(gateway: Gateway) -> None:
+    gateway.init("--listen 192.0.2.10")
     subprocess.run(["ip", "route", "add", "10.8.0.0/16", "via", "10.0.0.1"], check=True)
     said = gateway.init("--listen 192.0.2.10")
     lines = ["[track]", 'interfaces = ["lan"]', 'ping = ["10.0.0.1"]']

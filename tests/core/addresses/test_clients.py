@@ -60,8 +60,9 @@ def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_f
     [without_copy] = set(status.takers) - set(status.kept)
     assert status.clients == 1
 
-    for name in sorted({"g2", "g3", "g4"} - {without_copy}):
+    for name in sorted({"g2", "g3", "g4"} - {without_copy}, key=taker.__eq__):
         faults.drain(name)
+        cluster.run_for(SECOND_NS)
     cluster.run_for(3 * SECOND_NS)
     assert cluster.holders_of(address) == [taker]
     if wakes_up:
