@@ -39,6 +39,24 @@ class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
     Otherwise None."""
     kept: dict[str, int] = {}
     """By gateway, for how many of those clients it has an up-to-date copy."""
+    waiting: int | None = None
+    """How many of those clients are still to be taken over; None if `clients` is None."""
+    answers: bool | None = None
+    """While no live gateway holds the address: whether an IKE daemon answers liveness probes there. None if
+    that was not checked."""
+
+
+class RefusalStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A mesh identity that was refused at first contact. The other host is not authenticated."""
+
+    gateway: str
+    """The name that the other host presented."""
+    address: str
+    """The address and port of that host."""
+    reason: str
+    """Why, as in the event `identity-refused`."""
+    refuses_us: bool = False
+    """True if that host refuses this gateway; false if this gateway refuses that host."""
 
 
 class IdentityStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,7 +92,8 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     """`alive`, `suspect`, `failed` (declared dead) or `left` (its daemon was stopped)."""
     boot: str
-    """Its instance ID, which changes each time its daemon starts."""
+    """Its instance ID, which changes each time its daemon starts. Empty for a failed gateway that is known
+    only from the state directory."""
     incarnation: int
     """Its SWIM incarnation number, which it raises to refute a suspicion."""
     round_trip_ms: float | None
@@ -113,6 +132,10 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     stranded: int = 0
     """For a gateway that has left the mesh: how many of its clients this gateway still holds a copy of. These
     clients stayed with charon there, and would not fail over. 0 for every other gateway."""
+    ike_daemon_down: bool = False
+    """True if it reports that its charon is not running or does not respond."""
+    has_unserved: bool = False
+    """True if it reports clients that it could not take over."""
 
 
 class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -298,8 +321,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     clients: tuple[ClientStatus, ...]
     """The clients that this gateway serves or holds a copy of."""
     copies: dict[str, int]
-    """This gateway's clients, counted by their number of usable, acknowledged copies. The keys are `"0"`,
-    `"1"`, `"2"` and so on."""
+    """This gateway's IKEv2 clients, counted by their number of usable, acknowledged copies. The keys are
+    `"0"`, `"1"`, `"2"` and so on."""
     copies_since_s: dict[str, float] = {}
     """For each key of `copies` that means too few copies: the longest time in seconds for which a client has
     had only that many."""
@@ -348,10 +371,26 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     unconfirmed: int = 0
     """Clients that have left this gateway in the current drain, and that no other gateway has reported as
     its own yet."""
+    ike_daemon_down: bool = False
+    """True while charon is not running or does not respond."""
+    unserved: int = 0
+    """Clients that this gateway could not take over, and keeps trying to."""
+    refusals: tuple[RefusalStatus, ...] = ()
+    """The refusals of mesh identities in the last 30 seconds; at most 16."""
+
+    @property
+    def ikev1(self) -> int:
+        """How many IKEv1 peers this gateway serves."""
+        return self.immovable.get("ikev1", 0)
+
+    @property
+    def served(self) -> int:
+        """How many clients this gateway serves, including IKEv1 peers."""
+        return self.owned + self.ikev1
 
     @property
     def owned(self) -> int:
-        """How many clients this gateway serves."""
+        """How many IKEv2 clients this gateway serves."""
         return sum(self.copies.values())
 
 

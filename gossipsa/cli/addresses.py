@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import argparse
-import time
 from pathlib import Path
 
 import msgspec
 
+from gossipsa.cli._address_move import move, take
 from gossipsa.cli.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli.text_table import print_table
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import AddressStatus
+from gossipsa.status import AddressStatus, MemberStatus
 
 _ACTIONS = ("list", "rehearse", "move", "pin", "unpin", "boot")
-_POLL_S = 0.2
-_TIMEOUT_S = 10.0
 _MINUTE_S, _HOUR_S, _DAY_S = 60, 3_600, 86_400
 _REASONS = {"home": "home gateway", "taken": "failover", "passed": "switchover", "found": "found at startup"}
 """The table's wording for `AddressStatus.reason`."""
@@ -27,6 +25,11 @@ class _Known(msgspec.Struct):
 
     name: str
     addresses: tuple[AddressStatus, ...] = ()
+    members: tuple[MemberStatus, ...] = ()
+
+    def is_live(self, gateway: str) -> bool:
+        live = (member.name for member in self.members if member.state in ("alive", "suspect"))
+        return gateway == self.name or gateway in live
 
 
 def add_addresses(parser: argparse.ArgumentParser) -> None:
@@ -39,9 +42,7 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         default="list",
         help="what to do (default: list)",
     )
-    parser.add_argument(
-        "address", nargs="?", metavar="ADDRESS", help="a service address that this gateway holds"
-    )
+    parser.add_argument("address", nargs="?", metavar="ADDRESS", help="a service address")
     parser.add_argument(
         "--to",
         metavar="GATEWAY",
@@ -49,7 +50,10 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         help="the gateway to move the address to (default: its first standby)",
     )
     parser.add_argument(
-        "--force", action="store_true", help="move the address even if some clients would have to reconnect"
+        "--force",
+        action="store_true",
+        help="move the address even if some clients would have to reconnect; on a standby, take over "
+        "an address whose holder is not up",
     )
     parser.set_defaults(command=_addresses)
 
@@ -69,7 +73,12 @@ def _addresses(options: argparse.Namespace) -> None:
         raise GossipsaError(
             f"`addresses {options.action}` needs a service address. `gossipsa addresses` lists them"
         )
+    is_takeover = options.action == "move" and options.force and options.to in ("", known.name)
     status = _find(known, options.address)
+    if is_takeover and not known.is_live(status.holder):
+        take(options.config, status, known.name)
+        return
+    _require_holder(known, status)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
         if options.action == "pin":
@@ -78,16 +87,25 @@ def _addresses(options: argparse.Namespace) -> None:
             print(f"Unpinned {status.address}. A drain or a failback can move it again.")
         return
     to = options.to or next(iter(status.takers), "")
-    lost = _say_what_would_happen(status, to)
+    _require_standby(status, to)
+    clients = status.clients or 0
+    lost = clients - status.kept.get(to, 0)
+    moves = options.action == "move" and (options.force or not lost)
+    what = f"Moving {status.address}" if moves else f"{status.address} would move"
+    print(f"{what} to {to} with {clients - lost} of its {plural(clients, 'client')}.", flush=True)
+    if lost:
+        print(
+            f"{plural(lost, 'client has', 'clients have')} no usable copy on {to}. "
+            "`gossipsa explain CLIENT` gives the reason."
+        )
     if options.action == "rehearse":
         return
-    if lost and not options.force:
+    if not moves:
         raise GossipsaError(
             f"{status.address} was not moved, because {plural(lost, 'client')} would have to reconnect. Use "
             "--force to move it anyway"
         )
-    ask(options.config, "address", address=status.address, action="move", to=to)
-    _wait_until_held(options.config, status.address, to)
+    move(options.config, status, to)
 
 
 def _ask(config: Path) -> _Known:
@@ -98,11 +116,23 @@ def _find(known: _Known, address: str) -> AddressStatus:
     status = next((each for each in known.addresses if each.address == address), None)
     if status is None:
         raise GossipsaError(f"{plain(address)} is not a service address. `gossipsa addresses` lists them")
-    if not status.holder:
-        raise GossipsaError(f"no gateway holds {address}. Run `gossipsa doctor` to find the cause")
-    if status.holder != known.name:
-        raise GossipsaError(f"{address} is held by {status.holder}. Run this command on that gateway")
     return status
+
+
+def _require_holder(known: _Known, status: AddressStatus) -> None:
+    address, holder = status.address, status.holder
+    if not known.is_live(holder):
+        what = (
+            f"{address} was last held by {holder}, which is not up"
+            if holder
+            else f"no gateway holds {address}"
+        )
+        raise GossipsaError(
+            f"{what}. `gossipsa doctor` shows the cause. If no host has the address any more, run "
+            f"`gossipsa addresses move {address} --force` on the gateway that should take it over"
+        )
+    if holder != known.name:
+        raise GossipsaError(f"{address} is held by {holder}. Run this command on that gateway")
 
 
 def _list(known: _Known, *, as_json: bool) -> None:
@@ -128,8 +158,7 @@ def _list(known: _Known, *, as_json: bool) -> None:
     print_table(headings, rows, right="CLIENTS")
 
 
-def _say_what_would_happen(status: AddressStatus, to: str) -> int:
-    """Print the effect of a move, and return how many clients would have to reconnect."""
+def _require_standby(status: AddressStatus, to: str) -> None:
     if not status.takers:
         raise GossipsaError(
             f"{status.address} has no standby. Another gateway must be alive, not draining, and list the "
@@ -139,28 +168,6 @@ def _say_what_would_happen(status: AddressStatus, to: str) -> int:
         raise GossipsaError(
             f"{to} is not a standby for {status.address}. Choose from: {', '.join(status.takers)}"
         )
-    clients = status.clients or 0
-    lost = clients - status.kept.get(to, 0)
-    print(f"{status.address} would move to {to} with {clients - lost} of its {plural(clients, 'client')}.")
-    if lost:
-        print(
-            f"{plural(lost, 'client has', 'clients have')} no usable copy on {to}. "
-            "`gossipsa explain CLIENT` gives the reason."
-        )
-    return lost
-
-
-def _wait_until_held(config: Path, address: str, to: str) -> None:
-    deadline_s = time.monotonic() + _TIMEOUT_S
-    while time.monotonic() < deadline_s:
-        time.sleep(_POLL_S)
-        status = next(each for each in _ask(config).addresses if each.address == address)
-        if status.holder == to:
-            print(f"Moved {address} to {to}.")
-            return
-    raise GossipsaError(
-        f"{to} did not take over {address} within {_TIMEOUT_S:g} s. See `gossipsa events` for the cause"
-    )
 
 
 def _duration(seconds: int) -> str:

@@ -90,6 +90,8 @@ def _local_clients(status: GatewayStatus) -> str:
         f"{count} with {copies} {'replica' if copies == '1' else 'replicas'}"
         for copies, count in sorted(status.copies.items(), reverse=True)
     ]
+    if status.ikev1:
+        parts.append(f"{status.ikev1} using IKEv1")
     return ", ".join(parts) or "none"
 
 
@@ -110,10 +112,10 @@ def members_table(status: GatewayStatus) -> Iterator[str]:
             ", ".join([member.state, *remarks_of(member)]),
             milliseconds(member.round_trip_ms) or _EMPTY,
             milliseconds(member.estimate_ms) or _EMPTY,
-            f"{member.heard_ms_ago / 1000:.1f} s ago",
+            f"{member.heard_ms_ago / 1000:.1f} s ago" if member.boot else _EMPTY,
             member.site or _EMPTY,
             member.zone or _EMPTY,
-            member.boot[:8],
+            member.boot[:8] or _EMPTY,
         )
         for member in sorted(status.members, key=lambda member: member.name)
     ]
@@ -133,6 +135,8 @@ def state_of(member: MemberStatus) -> list[str]:
         remarks.append("flapping")
     if member.draining:
         remarks.append("draining")
+    if member.ike_daemon_down:
+        remarks.append("charon down")
     if member.failed_checks:
         remarks.append("failed check")
     if 0 < member.level < LEVEL:

@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
-from gossipsa.core.drain import Drain
+from gossipsa.core.drain import Drain, DrainReason
 from gossipsa.core.failover.states import State
 from gossipsa.core.failover_plan import FailoverPlan
 from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.questions import AskGateway
+from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord, Version
@@ -28,6 +31,7 @@ from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import (
+    AddressStatus,
     AttachmentStatus,
     ClientExplanation,
     ClientStatus,
@@ -55,6 +59,7 @@ _FOUND_BY_OWNER = tuple(
         IneligibleReason.BEHIND_NAT,
         IneligibleReason.NOT_CHECKED,
         IneligibleReason.DRILL_FAILED,
+        IneligibleReason.NO_LANE,
     )
 )
 
@@ -80,6 +85,7 @@ class Inspection:
         clients: Clients,
         tracker: Tracker | None = None,
     ) -> None:
+        self._ikev1: Callable[[], Sequence[Ikev1Peer]] = tuple
         self._me = me
         self._keyring = keyring
         self._swim = swim
@@ -118,6 +124,28 @@ class Inspection:
     def has_settled(self) -> bool:
         """True once it is known which clients the previous instance left on this host."""
         return self._clients.has_settled
+
+    @property
+    def drain_reasons(self) -> tuple[DrainReason, ...]:
+        """Why this gateway is drained."""
+        return self._drain_state.reasons
+
+    @property
+    def live_count(self) -> int:
+        """How many members are live."""
+        return self._swim.live_count
+
+    def count_unserved(self) -> int:
+        """Count the clients whose takeover has failed, and is being retried."""
+        return len(self._clients.failed_takeovers())
+
+    def addresses_without_live_holder(self) -> list[IpAddress]:
+        """Return the service addresses that neither this gateway nor a live member holds."""
+        return self._clients.service_addresses.without_live_holder()
+
+    def list_ikev1_with(self, peers: Callable[[], Sequence[Ikev1Peer]]) -> None:
+        """Set the source of the IKE daemon's IKEv1 peers, which are reported as unprotected clients."""
+        self._ikev1 = peers
 
     def owned_record(self, client: ClientId) -> ClientRecord | None:
         """Return the record of a client that this gateway owns. It contains key material."""
@@ -221,6 +249,8 @@ class Inspection:
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         """Predict what would happen to a gateway's clients if it failed now: see `FailoverPlan`."""
+        if gateway == self.name:
+            return (each and self._with_ikev1(each) for each in self._plan.rehearse(gateway))
         if self._swim.state(gateway) is not MemberState.LEFT:
             return self._plan.rehearse(gateway)
         # Copies of its clients may remain here, but no gateway would notice its failure and use them.
@@ -234,6 +264,12 @@ class Inspection:
             obstacle=f"gossipsa is stopped on {gateway}, which has left the mesh. Start gossipsa there",
         )
         return iter((rehearsal,))
+
+    def _with_ikev1(self, rehearsal: Rehearsal) -> Rehearsal:
+        if not (count := len(self._ikev1())):
+            return rehearsal
+        left = {**rehearsal.left, IneligibleReason.IKEV1.value: count}
+        return replace(rehearsal, clients=rehearsal.clients + count, left=left)
 
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
         """Explain each client that matches a `ClientSearch`: own clients, then copies, then past clients.
@@ -250,6 +286,11 @@ class Inspection:
                 and search.means(names_of(ike_sa), numbers=numbers_of(client, ike_sa))
             )
             yield self._explain(client, names_of(ike_sa), now_ns) if ike_sa and is_it else None
+        for peer in self._ikev1():
+            if search.means(peer.names, numbers=(peer.client.hex(),)):
+                yield ClientExplanation(own=self.name, names=peer.names, status=peer.status(owner=self.name))
+            else:
+                yield None
         for client in self._store.clients():
             kept = self._store.peek(client)
             if kept is None or not search.leaves_trace_in(kept.data):
@@ -274,7 +315,7 @@ class Inspection:
             boot=self._me.boot.hex(),
             identity=self._identity_status(),
             name_lost=self._port.is_silent,
-            members=self._members(now_ns),
+            members=self.members(now_ns),
             clients=self.client_statuses() if with_clients else (),
             copies={str(number): count for number, count in self._replicator.copies().items()},
             copies_since_s={
@@ -290,9 +331,18 @@ class Inspection:
             immovable=self._unprotected(),
             rehearsal=self._rehearsal,
             address_clashes=self._clients.address_clashes,
-            addresses=self._clients.service_addresses.statuses(now_ns=now_ns),
+            addresses=self._addresses(now_ns),
+            unserved=self.count_unserved(),
+            refusals=self._port.refusals(now_ns=now_ns),
             address=str(self._swim.endpoint),
             tracked=self._tracker.statuses() if self._tracker else (),
+        )
+
+    def _addresses(self, now_ns: int) -> tuple[AddressStatus, ...]:
+        ikev1 = Counter(str(peer.local) for peer in self._ikev1())
+        return tuple(
+            each if each.clients is None else replace(each, clients=each.clients + ikev1[each.address])
+            for each in self._clients.service_addresses.statuses(now_ns=now_ns)
         )
 
     def _unprotected(self) -> dict[str, int]:
@@ -302,6 +352,8 @@ class Inspection:
         )
         if self._rehearsal is not None:
             counts |= Counter({word: self._rehearsal.left.get(word, 0) for word in _FOUND_BY_OWNER})
+        if ikev1 := len(self._ikev1()):
+            counts[IneligibleReason.IKEV1.value] = ikev1
         return dict(sorted(counts.items()))
 
     def client_statuses(self) -> tuple[ClientStatus, ...]:
@@ -310,6 +362,7 @@ class Inspection:
 
     def each_client_status(self) -> Iterator[ClientStatus]:
         """Yield `client_statuses` lazily. The core may run meanwhile; clients that vanish are skipped."""
+        yield from (peer.status(owner=self.name) for peer in self._ikev1())
         own = self._replicator.clients()
         for client in (*own, *self._store.clients()):
             status = self._client_status(client)
@@ -385,10 +438,11 @@ class Inspection:
     def _roles(self) -> Counter[str]:
         roles = Counter({state.value: count for state, count in self._clients.count_takeovers().items()})
         roles[_REPLICA_ROLE] += len(self._store) - roles.total()
-        roles[_OWNER_ROLE] += len(self._replicator)
+        roles[_OWNER_ROLE] += len(self._replicator) + len(self._ikev1())
         return +roles
 
-    def _members(self, now_ns: int) -> tuple[MemberStatus, ...]:
+    def members(self, now_ns: int) -> tuple[MemberStatus, ...]:
+        """Return the status of the other gateways in the member list."""
         members = []
         for member in self._swim.members.values():
             estimate_ns = self._swim.estimate_rtt_ns(self._me.gateway, member.name)
@@ -409,6 +463,8 @@ class Inspection:
                     zone=self._keyring.zone_of(member.name),
                     draining=self._mesh.is_draining(member.name),
                     failed_checks=metadata.failed_checks if metadata else 0,
+                    ike_daemon_down=metadata is not None and metadata.ike_daemon_down,
+                    has_unserved=metadata is not None and metadata.has_unserved,
                     address=str(member.endpoint),
                     level=self._mesh.level(member.name),
                     authority=identity.authority.hex() if identity else "",

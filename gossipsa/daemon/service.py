@@ -33,13 +33,16 @@ from gossipsa.core.model.inputs import (
     ClientsAdopted,
     DrainRequested,
     IkeDaemonStarted,
+    IkeDaemonStopped,
     Input,
     LeaveRequested,
     PacketLimitReached,
     Started,
     TrustListGiven,
 )
+from gossipsa.daemon._health_watch import HealthWatch
 from gossipsa.daemon._move_guards import MoveGuards
+from gossipsa.daemon._roster import Roster
 from gossipsa.daemon._stop_drain import StopDrain
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
@@ -70,7 +73,13 @@ from gossipsa.daemon.reload import Reloader
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.seed_resolver import SeedResolver
 from gossipsa.daemon.single_frames import SingleFrames
-from gossipsa.daemon.state_files import is_drained, read_called_owners, read_members, read_renewed
+from gossipsa.daemon.state_files import (
+    is_drained,
+    read_called_owners,
+    read_gateways,
+    read_members,
+    read_renewed,
+)
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
 from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
@@ -171,6 +180,7 @@ class Service:
             port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=counts
         )
         resources.callback(self._prober.close)
+        self._health = self._build_health_watch(configuration, resources)
         self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
         self._owned.listen(self._flows.client_changed)
         self._move_guards = self._build_move_guards(configuration)
@@ -295,6 +305,20 @@ class Service:
         from gossipsa.daemon._link_watch import LinkWatch  # noqa: PLC0415
 
         return resources.enter_context(closing(LinkWatch(lambda: self._reloader.configuration)))
+    def _build_health_watch(self, configuration: Configuration, resources: ExitStack) -> HealthWatch:
+        inspection = self.gateway.inspection
+        inspection.list_ikev1_with(getattr(self._ike, "ikev1_peers", tuple))
+        prober = IkeProber(
+            port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=self._counts
+        )
+        resources.callback(prober.close)
+        roster = Roster(
+            read_gateways(configuration.state_directory),
+            keyring=self._keyring,
+            serves_clients=inspection.serves_clients,
+            keep=self._state.keep,
+        )
+        return HealthWatch(inspection, roster=roster, prober=prober, tell=self._tell)
 
     def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
         if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
@@ -402,6 +426,7 @@ class Service:
                 nursery.start_soon(self._links.run, self._tell, self._track.note_interfaces)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._flows.run)
+            nursery.start_soon(self._health.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))
             if self._renewed:
@@ -499,7 +524,10 @@ class Service:
                 self._installer.follow(client, state)
             case ClientDeleted(client=client):
                 self._counters.forget(client)
+            case IkeDaemonStopped():
+                self._health.ike_daemon_changed(is_up=False)
             case IkeDaemonStarted():
+                self._health.ike_daemon_changed(is_up=True)
                 self._ike_daemon_seen.set()
                 if not event.resumed:
                     self._backends.ike_daemon_restarted()
@@ -550,7 +578,7 @@ class Service:
         """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
         return msgspec.structs.replace(
-            status,
+            self._health.complete(status),
             findings=self._examiner.findings,
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),

@@ -1,8 +1,8 @@
 """Reads and writes the files in the state directory, which survive restarts.
 
-They hold the newest trust list, renewed mesh identities, the members' addresses, the owners whose clients
-this gateway has redirected, pinned service addresses, and the drain flag. None is secret or required: without
-them a gateway starts from its configuration.
+They hold the newest trust list, renewed mesh identities, the members' addresses, the gateways that should be
+up, the owners whose clients this gateway has redirected, pinned service addresses, and the drain flag. None
+is secret or required: without them a gateway starts from its configuration.
 
 The `write_*` functions raise OSError on failure, and then leave the previous contents in place.
 """
@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Iterable
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from gossipsa.config_table import parse_endpoint
 from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
@@ -29,7 +29,8 @@ from gossipsa.key_files import (
     trust_list_text,
 )
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import MeshIdentity
+from gossipsa.wire.identity import IdentityError, MeshIdentity, decode_identity
+from gossipsa.wire.keyring import PEERS_MAX
 from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format, saved_text
 from gossipsa.wire.trust import TrustList
 
@@ -37,6 +38,7 @@ Item = TypeVar("Item")
 
 TRUST_FILE = "trust"
 MEMBERS_FILE = "members"
+GATEWAYS_FILE = "gateways"
 CALLED_FILE = "called"
 PINNED_FILE = "pinned"
 IDENTITIES_FILE = "identities"
@@ -48,8 +50,22 @@ _FORMAT = f"{TextKind.STATE.value}:\nState that gossipsa keeps across restarts. 
 _PINS_MAX = 1_024
 _BYTES_MAX = 64 << 10
 """The most that is read of a list. gossipsa never writes a longer one."""
+_GATEWAY_BYTES_MAX = 1_100
 
 logger = logging.getLogger(__name__)
+
+
+class KnownGateway(NamedTuple):
+    """Another gateway, as it was last seen."""
+
+    address: str
+    identity: MeshIdentity
+
+
+class RememberGateways(NamedTuple):
+    """The other gateways that should be up."""
+
+    gateways: tuple[KnownGateway, ...]
 
 
 def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
@@ -85,6 +101,11 @@ def read_members(directory: Path) -> tuple[Endpoint, ...]:
     return _read_list(directory / MEMBERS_FILE, parse_endpoint, REMEMBERED_MAX)
 
 
+def read_gateways(directory: Path) -> tuple[KnownGateway, ...]:
+    """The other gateways that should be up; empty if the file is unreadable."""
+    return _read_list(directory / GATEWAYS_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
+
+
 def read_called_owners(directory: Path) -> tuple[GatewayInstance, ...]:
     """The owners whose clients an earlier instance redirected; empty if the file is unreadable."""
     return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
@@ -117,6 +138,12 @@ def write_identities(directory: Path, identities: Iterable[bytes]) -> None:
 def write_members(directory: Path, endpoints: Iterable[Endpoint]) -> None:
     """Store the addresses of mesh members."""
     _put(directory / MEMBERS_FILE, "".join(f"{endpoint}\n" for endpoint in endpoints).encode())
+
+
+def write_gateways(directory: Path, gateways: Iterable[KnownGateway]) -> None:
+    """Store the other gateways that should be up."""
+    lines = [f"{each.address} {encode(each.identity).hex()}\n" for each in gateways]
+    _put(directory / GATEWAYS_FILE, "".join(lines).encode())
 
 
 def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:
@@ -155,22 +182,30 @@ def _kept_identities(directory: Path) -> tuple[MeshIdentity, ...]:
         return ()
 
 
-def _read_list(file: Path, parse: Callable[[str], Item], items_max: int) -> tuple[Item, ...]:
+def _read_list(
+    file: Path, parse: Callable[[str], Item], items_max: int, bytes_max: int = _BYTES_MAX
+) -> tuple[Item, ...]:
     """Parse a file with one item per line. A missing or invalid file gives no items."""
     try:
         told = file.with_name(FORMAT_FILE)
         if told.exists():
             refuse_later_format(saved_text(told.read_bytes()))
         with file.open("rb") as opened:
-            text = saved_text(opened.read(_BYTES_MAX))
+            text = saved_text(opened.read(bytes_max))
         refuse_later_format(text)
         items = [item for line in text.splitlines() if (item := line.strip())]
         return tuple(map(parse, items[:items_max]))
     except FileNotFoundError:
         return ()
-    except (OSError, ValueError, LaterFormatError) as error:
+    except (OSError, ValueError, LaterFormatError, IdentityError) as error:
         logger.warning("%s: cannot be used: %s", file, error)
         return ()
+
+
+def _parse_gateway(line: str) -> KnownGateway:
+    """Parse an endpoint followed by a mesh identity. Raises ValueError or IdentityError."""
+    address, _, identity = line.partition(" ")
+    return KnownGateway(str(parse_endpoint(address)), decode_identity(bytes.fromhex(identity)))
 
 
 def _parse_holder(line: str) -> GatewayInstance:

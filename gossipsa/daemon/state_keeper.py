@@ -18,8 +18,10 @@ from gossipsa.core.model.effects import (
 )
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.daemon.state_files import (
+    RememberGateways,
     write_called_owners,
     write_drained,
+    write_gateways,
     write_identities,
     write_members,
     write_pins,
@@ -32,6 +34,7 @@ Remembered = (
     | RememberMembers
     | RememberCalledOwners
     | RememberPins
+    | RememberGateways
     | RememberIdentities
     | DrainRequested
 )
@@ -116,6 +119,8 @@ class StateKeeper:
                 write_members(self._directory, endpoints)
             case RememberCalledOwners(owners=owners):
                 write_called_owners(self._directory, owners)
+            case RememberGateways(gateways=gateways):
+                write_gateways(self._directory, gateways)
             case RememberPins(addresses=addresses):
                 write_pins(self._directory, addresses)
             case RememberIdentities(identities=identities):

@@ -15,7 +15,7 @@ us connect only to endpoints that a gateway of the mesh has used.
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
@@ -30,6 +30,7 @@ from gossipsa.wire.handshake import (
     ephemeral_of_hello,
 )
 from gossipsa.wire.identity import IDENTITY_BYTES_MAX, MeshIdentity, Signature
+from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
 from gossipsa.wire.old_handshake import HELLO_BYTES
 from gossipsa.wire.signing import Domain, is_signed
 from gossipsa.wire.trust import VERSION_MAX
@@ -52,6 +53,8 @@ class IntroductionError(PeerError):
 class Introduction(Value, frozen=True):
     """The mesh identity and endpoint that a gateway presents at first contact. It authenticates no sender."""
 
+    FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
+
     nonce: Annotated[bytes, Meta(min_length=NONCE_BYTES, max_length=NONCE_BYTES)]
     """Chosen at random by the requester. The answer repeats it."""
     trust_version: Annotated[int, Meta(ge=1, le=VERSION_MAX)]
@@ -61,6 +64,8 @@ class Introduction(Value, frozen=True):
     """The sender's mesh address and port."""
     signature: Signature
     """Made by the sender, over `endpoint_statement`. Verify it before using the endpoint."""
+    refusal: Annotated[int, Meta(ge=0, le=127)] = 0
+    """In an answer: why the responder refuses the requester's identity. Omitted if 0, for no refusal."""
 
 
 _DECODER: Decoder[Introduction] = Decoder(Introduction)
@@ -68,7 +73,7 @@ _DECODER: Decoder[Introduction] = Decoder(Introduction)
 
 def encode_introduction(kind: int, introduction: Introduction) -> bytes:
     """Encode a packet, padded to INTRODUCTION_BYTES. `kind` is INTRODUCTION or ANSWER."""
-    body = encode(introduction)
+    body = encode_at(introduction, LEVEL if introduction.refusal else OLDEST_LEVEL)
     data = bytes((WIRE_VERSION, kind)) + len(body).to_bytes(_LENGTH_BYTES, "big") + body
     assert len(data) <= INTRODUCTION_BYTES
     return data.ljust(INTRODUCTION_BYTES, b"\0")

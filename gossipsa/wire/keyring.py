@@ -42,7 +42,9 @@ class Met(msgspec.Struct, frozen=True):
 
     identity: MeshIdentity
     is_admitted: bool
-    """False if the identity was refused. `Keyring.take_refused` has the reason."""
+    """False if the identity was refused."""
+    refusal: str = ""
+    """The reason, as in `RefusedIdentity`."""
 
 
 class RefusedIdentity(msgspec.Struct, frozen=True):
@@ -96,6 +98,7 @@ class Keyring:
         self._by_hint: dict[bytes, Peer] = {}
         self._by_encoded: dict[bytes, Peer] = {}
         self._refused: list[RefusedIdentity] = []
+        self._last_refusal = ""
         self._enrolled: dict[GatewayName, Peer] = {}
 
     @property
@@ -195,7 +198,8 @@ class Keyring:
         """Like `admit`, for the name in the identity. Return None if it is forged or of another mesh."""
         known = self._by_encoded.get(encoded)
         if known is not None:
-            return Met(known.identity, self.admit(known.name, encoded))
+            refusal = self._trust.refusal(known.identity, now_s=self.calendar.now_s)
+            return Met(known.identity, refusal is None, refusal.value if refusal else "")
         if encoded == self._identity:
             return Met(self.own, True)
         try:
@@ -204,7 +208,8 @@ class Keyring:
             self._refuse("", "not genuine")
             return None
         is_admitted = self._judge(shown, encoded, self._peers.get(shown.name), is_vouched=is_vouched)
-        return Met(shown, is_admitted) if shown.mesh == self.mesh else None
+        reason = "" if is_admitted else self._last_refusal
+        return Met(shown, is_admitted, reason) if shown.mesh == self.mesh else None
 
     # Changes of trust and time
 
@@ -291,6 +296,7 @@ class Keyring:
         return "enrolment key used up" if siblings >= shown.delegation.gateways_max else None
 
     def _refuse(self, name: str, reason: str) -> bool:
+        self._last_refusal = reason
         if len(self._refused) < _REFUSALS_KEPT_MAX:
             self._refused.append(RefusedIdentity(name, reason))
         return False

@@ -36,10 +36,10 @@ def enrolment_key():
     )
 
 
-def install(files, key=None):
+def install(files, key=None, *, name=None):
     """Give a gateway an identity from an enrolment key, or else from the authority. Returns it as text."""
     keys = read_gateway_keys(files.configuration.with_suffix(".key"))
-    labels = {"name": files.name, "site": "", "zone": ""}
+    labels = {"name": name or files.name, "site": "", "zone": ""}
     if key is None:
         now_s = int(time.time())
         validity = {"not_before_s": now_s, "not_after_s": now_s + 99 * DAY_S}

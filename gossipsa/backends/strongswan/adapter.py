@@ -35,6 +35,7 @@ from gossipsa.backends.strongswan.importer import Importer
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
+from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
@@ -177,6 +178,10 @@ class Charon:
             except CharonRefusedError as error:
                 answers.append(error)
         return tuple(answers)
+
+    def ikev1_peers(self) -> tuple[Ikev1Peer, ...]:
+        """Return charon's IKEv1 peers, for which there are no client events."""
+        return self._follower.ikev1.peers
 
     def local_addresses(self) -> tuple[IpAddress, ...]:
         """Return the literal local addresses of charon's IKEv2 connections.

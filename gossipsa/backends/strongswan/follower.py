@@ -22,6 +22,7 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
+from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
 from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
 from gossipsa.backends.strongswan.client_table import ClientTable, Neglected
 from gossipsa.backends.strongswan.configuration_file import read_settings
@@ -132,6 +133,7 @@ class CharonFollower:
 
     Attributes:
         table: charon's clients.
+        ikev1: charon's IKEv1 peers.
         outbox: events that the daemon has not read yet.
         peer: checks that the other end of the HA link is charon.
         sender: sends HA messages to charon.
@@ -152,6 +154,7 @@ class CharonFollower:
         self._settings = settings
         self._socket = ha_socket
         self.table = table
+        self.ikev1 = Ikev1Peers(settings)
         self.outbox = EventOutbox()
         queue = ReceiveQueue(local=settings.ha_remote, remote=settings.ha_local)
         self.peer = HaPeer(ha_local=settings.ha_local, ha_remote=settings.ha_remote)
@@ -178,6 +181,7 @@ class CharonFollower:
             nursery.start_soon(self._follow_messages)
             nursery.start_soon(self._follow_charon)
             nursery.start_soon(self._expire)
+            nursery.start_soon(self.ikev1.run)
             nursery.start_soon(self._resync_when_wanted)
             nursery.start_soon(self._watch_configuration)
             nursery.start_soon(self._watch_pulse)
@@ -219,6 +223,7 @@ class CharonFollower:
             self.read_messages()
             async for some in in_turns(tuple(listed.values()), CLIENTS_A_TURN):
                 for sa in some:
+                    self.ikev1.notice(sa)
                     local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
                     if local is not None and remote is not None and sa.state == ESTABLISHED:
                         self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
@@ -501,6 +506,7 @@ class CharonFollower:
     def _take_vici(self, name: str, message: ViciMessage) -> None:
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
         for sa in ike_sas_in(message):
+            self.ikev1.notice(sa)
             if name == "ike-update" and local is not None and remote is not None:
                 # The IKE_SA's section has the old addresses. The new ones are at the top level.
                 self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))

@@ -205,7 +205,7 @@ def _gateways(statuses: Sequence[GatewayStatus], health: Health) -> Iterator[Gat
             remarks=tuple(remarks),
             address=address,
             version=actual_release(status.version) if status is not None else "",
-            clients=status.owned if status is not None else None,
+            clients=status.served if status is not None else None,
             copies=status.copies if status is not None else {},
             kept=status.roles.get("replica", 0) if status is not None else None,
             immovable=count_protected(status)[1] if status is not None else None,
@@ -226,6 +226,8 @@ def _remarks(
         yield "serves this page"
         if status is not None and status.draining:
             yield "draining"
+        if status is not None and status.ike_daemon_down:
+            yield "charon down"
         if status is not None and any(each.has_failed for each in status.tracked):
             yield "failed check"
     else:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent
 from gossipsa.core.addresses.served_clients import AddressClientCount
+from gossipsa.identifiers import IpAddress
 from gossipsa.status import AddressStatus
 
 _S = 1_000_000_000
@@ -21,6 +22,17 @@ class AddressInspection(AddressComponent):
             self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns)
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
         )
+
+    def without_live_holder(self) -> list[IpAddress]:
+        """The addresses that should be served, and that neither we nor a live gateway hold."""
+        held = {known.address for known in self._known.held()}
+        with_home = {*self._standbys.homes(), *self._settings.own}
+        return [
+            known.address
+            for known in self._known
+            if known.address not in held and (known.claims or known.address in with_home)
+            if not any(map(self._peers.is_live, known.claims))
+        ]
 
     def _status(
         self, known: ServiceAddress, home: str, count: AddressClientCount | None, now_ns: int
@@ -39,6 +51,7 @@ class AddressInspection(AddressComponent):
                 state=known.state.value,
                 clients=count.clients,
                 kept=dict(count.kept),
+                waiting=count.waiting,
             )
         holder = known.holder
         if holder is None:

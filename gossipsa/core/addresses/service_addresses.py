@@ -148,6 +148,10 @@ class ServiceAddresses(AddressComponent):
     def __iter__(self) -> Iterator[ServiceAddress]:
         return iter(self._known)
 
+    def without_live_holder(self) -> list[IpAddress]:
+        """The addresses that should be served, and that no live gateway holds."""
+        return self._inspection.without_live_holder()
+
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """The status of every known address, sorted by address."""
         return self._inspection.statuses(now_ns=now_ns)

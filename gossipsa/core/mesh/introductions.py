@@ -14,10 +14,12 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.mesh._refusals import Refusals, code_of, reason_of
 from gossipsa.core.model.effects import SendDatagram, SendFrame
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.token_bucket import TokenBucket
 from gossipsa.identifiers import Endpoint, GatewayName
+from gossipsa.status import RefusalStatus
 from gossipsa.wire.codec import encode
 from gossipsa.wire.greetings import HANDSHAKES
 from gossipsa.wire.introduction import (
@@ -107,6 +109,7 @@ class Introductions:
         self._calls: dict[Endpoint, _Call] = {}
         self._by_nonce: dict[bytes, _Call] = {}
         self._shows_trust = True
+        self.refusals = Refusals()
         self._is_stopped = False
         self._own_signature = keyring.sign_endpoint(own)
         self._answers = {
@@ -219,10 +222,13 @@ class Introductions:
         if source is None and not is_endpoint_genuine(met.identity, introduction):
             raise IntroductionError("the introduction is not signed by the gateway that it names")
         there = introduction.endpoint if source is None else source
+        self._note(met, there, met.refusal, refuses_us=False, now_ns=now_ns)
+        # A newer trust list may end the refusal, and level 1 would not pass it on after an unreadable answer.
+        refusal = code_of(met.refusal) if introduction.trust_version <= self._keyring.trust.version else 0
         # Answer even if the sender's authority is unknown here, since the sender may have a newer trust list
         # to pass on. Send only one packet in reply: the trust list or the answer, in turns.
         if not (self._shows_trust and self._pass_trust(met, introduction, there, channel)):
-            self._send(ANSWER, introduction.nonce, there, channel)
+            self._send(ANSWER, introduction.nonce, there, channel, refusal=refusal)
         self._shows_trust = not self._shows_trust
         return met, there
 
@@ -242,7 +248,9 @@ class Introductions:
         met = self._keyring.meet(introduction.identity, is_vouched=call.kind is CallKind.SEED)
         if met is None:
             return None
-        if met.identity.name == self._keyring.name:
+        self._note(met, call.endpoint, met.refusal, refuses_us=False, now_ns=now_ns)
+        self._note(met, call.endpoint, reason_of(introduction.refusal), refuses_us=True, now_ns=now_ns)
+        if self._is_own(met):
             # All gateways may share one seed list, so a seed can be this gateway itself.
             self._end(call)
             return None
@@ -255,6 +263,15 @@ class Introductions:
         if call.kind is not CallKind.SEED:
             self._end(call)
         return Answered(met.identity.name, there, call.kind, introduction.trust_version)
+
+    def _is_own(self, met: Met) -> bool:
+        return met.identity.name == self._keyring.name and met.identity.has_keys_of(self._keyring.own)
+
+    def _note(self, met: Met, there: Endpoint, reason: str, *, refuses_us: bool, now_ns: int) -> None:
+        if not self._is_own(met):
+            name = met.identity.name
+            outcome = RefusalStatus(gateway=name, address=str(there), reason=reason, refuses_us=refuses_us)
+            self.refusals.note(outcome, now_ns=now_ns)
 
     def admits_hello(self, hello: bytes, channel: Channel, *, now_ns: int) -> bool:
         """Return True if the rate limit allows another handshake hello to be processed."""
@@ -295,13 +312,16 @@ class Introductions:
         if call.tries > 1:
             self._send(INTRODUCTION, call.nonce, call.endpoint, Channel.STREAM)
 
-    def _send(self, kind: int, nonce: bytes, destination: Endpoint, channel: Channel) -> None:
+    def _send(
+        self, kind: int, nonce: bytes, destination: Endpoint, channel: Channel, *, refusal: int = 0
+    ) -> None:
         introduction = Introduction(
             nonce=nonce,
             trust_version=self._keyring.trust.version,
             identity=self._keyring.identity,
             endpoint=self._own,
             signature=self._own_signature,
+            refusal=refusal,
         )
         self._put(encode_introduction(kind, introduction), destination, channel)
 

@@ -15,6 +15,7 @@ from gossipsa.core.model.effects import CloseStream, SendDatagram, SendFrame
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.status import RefusalStatus
 from gossipsa.wire.channel import UNEXPECTED_WELCOME
 from gossipsa.wire.codec import MessageDecodeError, encode
 from gossipsa.wire.handshake import is_handshake, is_hello
@@ -62,6 +63,10 @@ class MeshPort:
     def is_silent(self) -> bool:
         """True once another host has taken this gateway's name. The port is then no longer used."""
         return self._is_silent
+
+    def refusals(self, *, now_ns: int) -> tuple[RefusalStatus, ...]:
+        """Return the recent refusals of mesh identities at first contact."""
+        return self._introductions.refusals.recent(now_ns=now_ns)
 
     def fall_silent(self) -> None:
         self._introductions.stop()

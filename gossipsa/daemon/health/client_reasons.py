@@ -33,14 +33,14 @@ def count_protected(status: GatewayStatus) -> tuple[int, int]:
     The remainder have just connected or rekeyed, or could not be checked.
     """
     if not reachable_peers(status) or status.name_lost or status.identity.refusal:
-        return 0, status.owned
-    unprotected = min(status.owned, sum(_obstacles(status).values()) + _without_replica(status))
+        return 0, status.served
+    unprotected = min(status.served, sum(_obstacles(status).values()) + _without_replica(status))
     own = [client for client in status.clients if client.role == "owner"]
-    if own and len(own) == status.owned:
+    if own and len(own) == status.served:
         confirmed = sum(client.movable is True for client in own)
     else:
         confirmed = sum(status.rehearsal.carried.values()) if status.rehearsal is not None else 0
-    return max(0, min(confirmed, status.owned - unprotected)), unprotected
+    return max(0, min(confirmed, status.served - unprotected)), unprotected
 
 
 def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
@@ -105,14 +105,14 @@ def stranded_reasons(statuses: Iterable[GatewayStatus]) -> Iterator[Reason]:
 
 
 def takeover_reasons(status: GatewayStatus) -> Iterator[Reason]:
-    """The clients of dead gateways that one standby is still working on."""
+    """The clients that one gateway could not take over, or is taking over from a dead gateway."""
+    if count := max(status.unserved, status.roles.get(State.HELD.value, 0)):
+        cause = f"could not take over {plural(count, 'client')}"
+        remedy = f"`gossipsa events` shows why. {_NO_ANSWER}"
+        yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, remedy)
     if not any(member.state == "failed" for member in status.members):
         # A switchover passes through the same states, while the old owner still serves the client.
         return
-    if count := status.roles.get(State.HELD.value, 0):
-        cause = f"could not take over {plural(count, 'client')} of a gateway that is down"
-        remedy = f"`gossipsa events` shows why. {_NO_ANSWER}"
-        yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, remedy)
     if count := sum(status.roles.get(state, 0) for state in _BEING_TAKEN_OVER):
         cause = f"a failover of {plural(count, 'client')} is in progress"
         yield reason(Condition.FAILOVER_IN_PROGRESS, Check.CLIENTS, status.name, cause, "")
@@ -138,7 +138,6 @@ def unserved_reasons(status: GatewayStatus, reports: Iterable[Unserved]) -> Iter
                 remedy = (
                     "these clients have to reconnect; docs/troubleshooting.md explains how to protect them"
                 )
-            # Once the gateway is back, its former clients can reconnect to it.
             if is_any_down:
                 yield reason(condition, Check.CLIENTS, gateway, cause, remedy)
 
@@ -161,5 +160,5 @@ def _without_replica(status: GatewayStatus) -> int:
     # There is no age if replication is switched off, or if every standby has refused the clients.
     if since_s is not None and since_s < REPLICATION_S:
         return 0
-    count = status.copies.get("0", 0) - sum(status.immovable.values())
+    count = status.copies.get("0", 0) - sum(status.immovable.values()) + status.ikev1
     return max(count, int(since_s is not None))

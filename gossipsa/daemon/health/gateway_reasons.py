@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.swim.outputs import Way
+from gossipsa.daemon.health._refusal_reasons import refusal_reasons
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check, named
 from gossipsa.plain_text import plural
-from gossipsa.status import GatewayStatus, MemberStatus
+from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 from gossipsa.wire.levels import LEVEL
 
 UP_STATES = ("alive", "suspect")
@@ -61,7 +62,35 @@ def partition_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
         yield reason(Condition.GATEWAY_DOWN, Check.MESH, name, cause, remedy)
 
 
-def own_reasons(status: GatewayStatus) -> Iterator[Reason]:
+def published_reasons(member: MemberStatus) -> Iterator[Reason]:
+    """What a live gateway publishes about itself, for when its own status is not available."""
+    there = "run `gossipsa status` there"
+    if member.has_unserved:
+        cause = "could not take over some clients, which have no service"
+        yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, member.name, cause, there)
+    if member.ike_daemon_down:
+        yield _charon_down(member.name)
+    if member.failed_checks:
+        cause = f"has {plural(member.failed_checks, 'failed check')}"
+        cause += ", and takes over no clients" if member.draining else ""
+        yield reason(Condition.TRACK_FAILED, Check.MESH, member.name, cause, there)
+    elif member.draining and not member.ike_daemon_down:
+        # An older release does not publish its faults, so this need not be the operator's drain.
+        cause = "drained or draining: it takes over no clients"
+        yield reason(Condition.DRAINING, Check.MESH, member.name, cause, f"{there} for the reason")
+
+
+def _charon_down(gateway: str) -> Reason:
+    cause = "charon is not running or does not respond, so no client can connect or fail over to it"
+    remedy = "start strongSwan there, or restart it; the gateway then accepts clients again"
+    return reason(Condition.GATEWAY_FAULT, Check.CHARON, gateway, cause, remedy)
+
+
+def _is_charon_down(status: GatewayStatus) -> bool:
+    return status.ike_daemon_down or DrainReason.IKE_DAEMON_MISSING.value in status.draining_because
+
+
+def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> Iterator[Reason]:
     """What only a gateway itself can report."""
     name = status.name
     if status.name_lost:
@@ -82,19 +111,19 @@ def own_reasons(status: GatewayStatus) -> Iterator[Reason]:
         )
     if not reachable_peers(status):
         yield _no_standby(status)
+    yield from refusal_reasons(status, is_alone=not reachable_peers(status))
     yield from _track_reasons(status)
-    if DrainReason.IKE_DAEMON_MISSING.value in status.draining_because:
-        yield reason(
-            Condition.GATEWAY_FAULT,
-            Check.CHARON,
-            name,
-            "charon is not running, so gossipsa is moving the clients to other gateways",
-            "start strongSwan there; the gateway then accepts clients again",
-        )
+    if _is_charon_down(status):
+        if not is_charon_explained:
+            yield _charon_down(name)
     elif status.draining and status.draining_because != (DrainReason.TRACK_FAILED.value,):
         cause = f"draining: {plural(status.owned, 'client')} left, {status.moving} being moved"
         cause = cause if status.owned or status.moving else "drained: it takes over no clients"
-        yield reason(Condition.DRAINING, Check.MESH, name, cause, _UNDRAIN)
+        if status.draining_because and DrainReason.OPERATOR.value not in status.draining_because:
+            cause, remedy = f"{cause} ({', '.join(status.draining_because)})", ""
+        else:
+            remedy = _UNDRAIN
+        yield reason(Condition.DRAINING, Check.MESH, name, cause, remedy)
 
 
 def _track_reasons(status: GatewayStatus) -> Iterator[Reason]:
@@ -121,7 +150,9 @@ def _track_reasons(status: GatewayStatus) -> Iterator[Reason]:
 def _no_standby(status: GatewayStatus) -> Reason:
     others = peers(status)
     ports = "UDP and TCP reach the mesh port in both directions"
-    if not others:
+    if any(each.refuses_us for each in status.refusals):
+        what, remedy = "is not admitted to the mesh", ""
+    elif not others:
         what, remedy = (
             "has not found any other gateway",
             f"add a gateway, or check `mesh.seeds` and that {ports}",
@@ -148,7 +179,8 @@ def _member_reasons(member: MemberStatus, *, observer: str) -> Iterator[Reason]:
         yield about(
             Condition.GATEWAY_DOWN,
             f"down or unreachable{' (it was drained before)' if member.draining else ''}",
-            "check that the host is running and reachable, then run `gossipsa doctor` there",
+            "check that the host is running and reachable, then run `gossipsa doctor` there. "
+            "If it is gone for good, revoke it",
         )
         return
     if member.state == "suspect":
@@ -203,17 +235,17 @@ def time_left(seconds: int) -> str:
 
 def _address_reasons(status: GatewayStatus) -> Iterator[Reason]:
     up = {status.name, *(member.name for member in status.members if member.state in UP_STATES)}
-    has_left = {member.name for member in status.members if member.state == "left"}
+    without_charon = {member.name for member in status.members if member.ike_daemon_down}
+    if _is_charon_down(status):
+        without_charon.add(status.name)
     for each in status.addresses:
-        if not each.holder and each.home and each.home not in has_left and status.settled:
-            yield reason(
-                Condition.ADDRESS_NOT_SERVED,
-                Check.ADDRESSES,
-                each.home,
-                f"no gateway holds its service address {each.address}",
-                "`gossipsa addresses` and `gossipsa events` show why",
-            )
-        elif each.holder in up and not each.takers and reachable_peers(status):
+        if each.holder not in up:
+            yield from _without_live_holder(each, status)
+        elif without_charon >= {each.holder, *each.others}:
+            cause = f"holds the service address {each.address}, but its charon is down"
+            remedy = "start strongSwan there; `gossipsa addresses` shows whether the address has a standby"
+            yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, each.holder, cause, remedy)
+        elif not each.takers and reachable_peers(status):
             yield reason(
                 Condition.ADDRESS_UNPROTECTED,
                 Check.ADDRESSES,
@@ -221,3 +253,24 @@ def _address_reasons(status: GatewayStatus) -> Iterator[Reason]:
                 f"no standby would take over the service address {each.address}",
                 "another gateway must be up, not drained, and list its network in `[addresses] takes`",
             )
+
+
+def _without_live_holder(each: AddressStatus, status: GatewayStatus) -> Iterator[Reason]:
+    """A host on which only gossipsa has stopped still serves its address, so the probes decide."""
+    name = each.holder or each.home
+    if not name or each.answers or (each.answers is None and not status.settled):
+        return
+    states = {member.name: member.state for member in status.members}
+    if each.answers is None and (each.holder or states.get(name) == "left"):
+        cause = f"is not up, and its service address {each.address} has not answered a probe yet"
+        yield reason(Condition.NOT_CHECKED, Check.ADDRESSES, name, cause, "try again in a few seconds")
+        return
+    if each.holder:
+        cause = f"is not up, and its service address {each.address} does not answer"
+    else:
+        cause = f"no gateway holds its service address {each.address}"
+    remedy = (
+        "`gossipsa addresses` and `gossipsa events` show why. To take it over, run "
+        f"`gossipsa addresses move {each.address} --force` on a standby"
+    )
+    yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, name, cause, remedy)

@@ -23,6 +23,7 @@ from gossipsa.daemon.health.gateway_reasons import (
     own_reasons,
     partition_reasons,
     peers,
+    published_reasons,
 )
 from gossipsa.daemon.health.radius_reasons import radius_reasons
 from gossipsa.examination import Check, Finding
@@ -124,7 +125,7 @@ def assess(
         scope="gateway" if others is None else "mesh",
         gateways_up=bool(status) + sum(member.state in UP_STATES for member in members),
         gateways=bool(status) + len(members),
-        clients=sum(each.owned for each in statuses),
+        clients=sum(each.served for each in statuses),
         protected=sum(protected for protected, _ in counts),
         unprotected=sum(unprotected for _, unprotected in counts),
         reasons=reasons,
@@ -151,30 +152,23 @@ def status_reasons(
     yield from radius_reasons(statuses)
     answering = {status.name for status in statuses}
     for member in peers(statuses[0]):
-        if member.state not in UP_STATES or member.name in answering:
-            continue
-        if member.failed_checks:
-            cause = f"has {plural(member.failed_checks, 'failed check')}"
-            cause += ", and takes over no clients" if member.draining else ""
-            yield reason(
-                Condition.TRACK_FAILED, Check.MESH, member.name, cause, "run `gossipsa status` there"
-            )
-        elif member.draining:
-            remedy = "run `gossipsa undrain` there when the maintenance is finished"
-            cause = "drained or draining: it takes over no clients"
-            yield reason(Condition.DRAINING, Check.MESH, member.name, cause, remedy)
+        if member.state in UP_STATES and member.name not in answering:
+            yield from published_reasons(member)
+    reported = () if unserved is None else tuple(unserved_reasons(statuses[0], unserved))
+    yield from reported
+    # The reports count each client once, but cover only the clients of dead gateways.
+    covered = {each.condition for each in reported}
+    if unserved is not None:
+        covered.add(Condition.FAILOVER_IN_PROGRESS)
     for status in statuses:
-        yield from own_reasons(status)
+        yield from own_reasons(status, is_charon_explained=status.name in explained)
         yield from protection_reasons(status)
         yield from drill_reasons(status)
         if status.rehearsal is not None and status.rehearsal.obstacle and status.name not in explained:
             cause = f"no client can fail over: {status.rehearsal.obstacle.partition(': ')[2]}"
             remedy = "run `gossipsa doctor` there"
             yield reason(Condition.GATEWAY_FAULT, Check.CHARON, status.name, cause, remedy)
-        if unserved is None:
-            yield from takeover_reasons(status)
-    if unserved is not None:
-        yield from unserved_reasons(statuses[0], unserved)
+        yield from (each for each in takeover_reasons(status) if each.condition not in covered)
 
 
 def explained_gateways(findings: Iterable[Finding], *, examined: str) -> set[str]:

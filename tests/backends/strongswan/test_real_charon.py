@@ -1030,3 +1030,18 @@ async def test_what_clients_do_while_all_are_listed_after_our_restart_harms_nobo
         await trio.testing.wait_all_tasks_blocked()
         # It would make charon rekey the CHILD_SAs of all clients.
         assert "resyncs" not in follower.charon.counters
+
+
+async def test_ikev1_peer_is_listed_until_it_disconnects(gateway: RealCharon, client: RealCharon) -> None:
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 1, {"version": "1"})
+        await connect(client, 2)
+        await follower.until(lambda: follower.charon.ikev1_peers() != ())
+        (peer,) = follower.charon.ikev1_peers()
+        assert (peer.identity, str(peer.local)) == ("c1@example.org", real_charon.GATEWAY_ADDRESS)
+    async with beside(gateway) as restarted:
+        await restarted.charon.adopt_clients([])
+        await restarted.until(lambda: [each.spis for each in restarted.charon.ikev1_peers()] == [peer.spis])
+        await client.request("terminate", {"ike": "c1"})
+        await restarted.until(lambda: restarted.charon.ikev1_peers() == ())

@@ -6,10 +6,13 @@ import msgspec
 import pytest
 import trio
 
+from gossipsa.cli import _address_move
 from gossipsa.cli.commands import main
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.counts import Counts
+from gossipsa.daemon.mesh_questions import MeshAnswer
 from gossipsa.status import AddressStatus, GatewayStatus, IdentityStatus
+from tests.daemon.doctor.test_mesh_checks import ALIVE
 
 HELD = AddressStatus(
     address="198.51.100.1",
@@ -23,6 +26,7 @@ HELD = AddressStatus(
     kept={"b": 3, "c": 2},
 )
 FAR = AddressStatus(address="198.51.100.2", home="b", holder="b", since_s=5, reason="taken", takers=("a",))
+ORPHAN = AddressStatus(address="198.51.100.3", home="c", holder="c", takers=("a",))
 IDENTITY = IdentityStatus(
     mesh="m", site="s", zone="z", serial="00", ends_s=1, ends_in_s=86_400 * 300, trust_version=1
 )
@@ -30,16 +34,22 @@ STATUS = GatewayStatus(
     name="a",
     boot="00",
     identity=IDENTITY,
-    members=(),
+    members=(ALIVE, msgspec.structs.replace(ALIVE, name="c", state="left")),
     clients=(),
     copies={},
     counts={},
-    addresses=(HELD, FAR),
+    addresses=(HELD, FAR, ORPHAN),
 )
 
 
 @pytest.fixture
-def daemon(tmp_path):
+def arrivals():
+    """The address's clients and waiting clients that the new holder reports, one pair for each query."""
+    return [(3, 0)]
+
+
+@pytest.fixture
+def daemon(tmp_path, arrivals):
     """Its configuration, and what it was asked for."""
     (tmp_path / "gossipsa.toml").write_text('[admin]\nsocket = "a.sock"\n')
     asked, ready, stop, token = [], threading.Event(), trio.Event(), []
@@ -50,6 +60,15 @@ def daemon(tmp_path):
         if words[1] == "move":
             moved = msgspec.structs.replace(HELD, holder=words[2])
             status[0] = msgspec.structs.replace(STATUS, addresses=(moved, FAR))
+        if words[1] == "take":
+            taken = msgspec.structs.replace(ORPHAN, holder="a", state="held", clients=2, waiting=0)
+            status[0] = msgspec.structs.replace(STATUS, addresses=(HELD, FAR, taken))
+
+    class Mesh:
+        async def ask_mesh(self, topic, **_):
+            clients, waiting = arrivals.pop(0) if len(arrivals) > 1 else arrivals[0]
+            there = msgspec.structs.replace(status[0].addresses[0], clients=clients, waiting=waiting)
+            return MeshAnswer(answers={there.holder: msgspec.structs.replace(STATUS, addresses=(there,))})
 
     async def nothing(*_):
         return ""
@@ -62,6 +81,7 @@ def daemon(tmp_path):
         drain=nothing,
         offer=None,
         address=address,
+        questions=Mesh(),
     )
 
     async def serve():
@@ -109,6 +129,9 @@ def test_move_that_would_lose_clients_needs_to_be_forced(daemon, capsys):
         (["move"], "needs a service address"),
         (["pin", "198.51.100.9"], "is not a service address"),
         (["pin", "198.51.100.2"], "held by b"),
+        (["move", "198.51.100.2", "--force"], "Run this command on that gateway"),
+        (["move", "198.51.100.3"], "addresses move 198.51.100.3 --force"),
+        (["move", "198.51.100.3", "--force", "--to", "b"], "on the gateway that should take it"),
         (["rehearse", "198.51.100.1", "--to", "d"], "d is not a standby"),
     ],
 )
@@ -123,3 +146,26 @@ def test_pin_and_rehearse(daemon, capsys):
     assert "would move to b with 3 of its 3 clients" in capsys.readouterr().out
     assert main(["addresses", "pin", "198.51.100.1", *daemon[0]]) == 0
     assert daemon[1] == [("198.51.100.1", "pin", "")]
+
+
+def test_move_waits_for_the_clients(daemon, arrivals, capsys):
+    arrivals[:0] = [(0, 0), (3, 2)]
+    assert main(["addresses", "move", "198.51.100.1", *daemon[0]]) == 0
+    assert arrivals == [(3, 0)]
+    assert capsys.readouterr().out.startswith("Moving 198.51.100.1 to b with 3 of its 3 clients.")
+
+
+@pytest.mark.parametrize("arrivals", [[(3, 2)], [(1, 0)]])
+def test_move_that_loses_clients_fails(daemon, capsys, monkeypatch):
+    monkeypatch.setattr(_address_move, "_TIMEOUT_S", 0.3)
+    assert main(["addresses", "move", "198.51.100.1", "--force", *daemon[0]]) == 1
+    out, err = capsys.readouterr()
+    assert "Moved" not in out
+    assert "2 clients have no service" in err
+
+
+@pytest.mark.parametrize("to", [[], ["--to", "a"]])
+def test_standby_takes_the_address_of_an_absent_holder_by_force(daemon, capsys, to):
+    assert main(["addresses", "move", "198.51.100.3", "--force", *to, *daemon[0]]) == 0
+    assert daemon[1] == [("198.51.100.3", "take", "")]
+    assert "two holders" in capsys.readouterr().err

@@ -12,7 +12,7 @@ from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.metrics import metric_families, render_text
 from gossipsa.examination import Check, as_warnings, not_checked, problem, warning
-from gossipsa.status import AddressStatus, GatewayStatus, Rehearsal, Unserved
+from gossipsa.status import AddressStatus, GatewayStatus, RefusalStatus, Rehearsal, Unserved
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DAY_S, NOW_S, STATUS
 from tests.daemon.doctor.test_mesh_diagnosis import diagnosed
 
@@ -27,6 +27,9 @@ def with_other(**changes: object) -> GatewayStatus:
 
 
 DOWN = with_other(state="failed")
+AT_OTHER = replace(ADDRESS, holder="c")
+LEFT = with_other(state="left")
+REFUSAL = RefusalStatus(gateway="d", address="192.0.2.4:7946", reason="enrolment key used up")
 CASES = {
     "all is well": (replace(WELL, addresses=(ADDRESS,)), "healthy", ""),
     "dead gateway": (DOWN, "degraded", "gateway-down"),
@@ -67,6 +70,31 @@ CASES = {
         replace(WELL, addresses=(replace(ADDRESS, takers=()),)),
         "degraded",
         "address-unprotected",
+    ),
+    "failed planned move": (replace(WELL, roles={"held": 2}), "critical", "clients-not-served"),
+    "retry of a failed move": (
+        replace(WELL, roles={"installing": 2}, unserved=2),
+        "critical",
+        "clients-not-served",
+    ),
+    "address of a silent host": (
+        replace(LEFT, addresses=(replace(AT_OTHER, answers=False),)),
+        "critical",
+        "address-not-served",
+    ),
+    "address without gossipsa": (replace(LEFT, addresses=(replace(AT_OTHER, answers=True),)), "healthy", ""),
+    "address not probed yet": (replace(LEFT, addresses=(AT_OTHER,)), "degraded", "not-checked"),
+    "address without charon": (
+        replace(with_other(ike_daemon_down=True, draining=True), addresses=(AT_OTHER,)),
+        "critical",
+        "address-not-served gateway-fault",
+    ),
+    "unserved elsewhere": (with_other(has_unserved=True), "critical", "clients-not-served"),
+    "refuses a host": (replace(WELL, refusals=(REFUSAL,)), "healthy", "gateway-refused"),
+    "is refused": (
+        replace(WELL, members=(), refusals=(replace(REFUSAL, refuses_us=True),)),
+        "critical",
+        "identity-refused no-standby",
     ),
     "starting": (replace(WELL, settled=False), "degraded", "not-checked"),
 }
@@ -130,3 +158,21 @@ def test_clients_of_a_dead_gateway_are_counted_across_the_mesh() -> None:
     reports = [Unserved(counts={"c": {"silent": count}}, clients=()) for count in (2, 3)]
     health = assess(replace(DOWN, roles={"held": 5}), others=(), unserved=reports)
     assert (health.state, health.reasons[0].cause[:24]) == ("critical", "5 clients did not answer")
+
+
+def test_clients_lost_in_a_planned_move_are_critical_on_the_web_page() -> None:
+    no_dead_owner = [Unserved(counts={}, clients=())]
+    assert (
+        assess(WELL, others=[replace(WELL, name="b", unserved=2)], unserved=no_dead_owner).state == "critical"
+    )
+
+
+def test_undrain_is_advised_only_for_the_operators_drain() -> None:
+    def advises(status: GatewayStatus) -> bool:
+        return any("undrain" in each.remedy for each in assess(status).reasons)
+
+    assert not advises(with_other(draining=True))
+    for why in DrainReason:
+        assert advises(replace(WELL, draining=True, draining_because=(why.value,))) == (
+            why is DrainReason.OPERATOR
+        )
