@@ -305,6 +305,7 @@ class Service:
         from gossipsa.daemon._link_watch import LinkWatch  # noqa: PLC0415
 
         return resources.enter_context(closing(LinkWatch(lambda: self._reloader.configuration)))
+
     def _build_health_watch(self, configuration: Configuration, resources: ExitStack) -> HealthWatch:
         inspection = self.gateway.inspection
         inspection.list_ikev1_with(getattr(self._ike, "ikev1_peers", tuple))

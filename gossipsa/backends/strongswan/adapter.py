@@ -391,11 +391,20 @@ class Charon:
 
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
         """Ask charon to rekey a CHILD_SA. Raises IkeDaemonError."""
-        await self._rekey(
+        await self._command_child("rekey", client, child)
+
+    async def delete_child(self, client: ClientId, child: ChildSa) -> None:
+        """Ask charon to delete a CHILD_SA, without waiting for the client. Raises IkeDaemonError."""
+        await self._command_child("terminate", client, child, timeout="-1")
+
+    async def _command_child(self, command: str, client: ClientId, child: ChildSa, **options: str) -> None:
+        await self._command_sa(
+            command,
             self._known(client),
             "child-id",
             lambda session: session.children.pop(child.inbound_spi, None),
             what=f"CHILD_SA with inbound SPI {child.inbound_spi:08x}",
+            **options,
         )
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
@@ -411,8 +420,8 @@ class Charon:
         """Ask charon to rekey the client's IKE_SA. Raises IkeDaemonError."""
         known = self._known(client)
         spis = known.ike_sa.spis
-        await self._rekey(
-            known, "ike-id", lambda session: session.ike_sas.pop(spis, None), what=f"IKE_SA {spis}"
+        await self._command_sa(
+            "rekey", known, "ike-id", lambda session: session.ike_sas.pop(spis, None), what=f"IKE_SA {spis}"
         )
 
     def _known(self, client: ClientId) -> ClientState:
@@ -421,26 +430,28 @@ class Charon:
             raise CharonRefusedError("the client is not in gossipsa's table of charon's clients")
         return state
 
-    async def _rekey(
+    async def _command_sa(
         self,
+        command: str,
         state: ClientState,
         argument: str,
         number_in: Callable[[CharonSession], str | None],
         *,
         what: str,
+        **options: str,
     ) -> None:
         session = self._follower.session
         number = number_in(session)
         if number is not None:
             # The cached ID is stale if the client was imported again since the listing.
             with suppress(CharonRefusedError):
-                await session.commands.request("rekey", {argument: number})
+                await session.commands.request(command, {argument: number, **options})
                 return
         await _ask_for_numbers(session, state.ike_sa.connection)
         number = number_in(session)
         if number is None:
             raise CharonRefusedError(f"charon has no {what}")
-        await session.commands.request("rekey", {argument: number})
+        await session.commands.request(command, {argument: number, **options})
 
     def _means(self, session: CharonSession, connections: Connections) -> CharonMeans:
         return CharonMeans(
