@@ -10,25 +10,29 @@ from tests.lab.scenario_job import REPOSITORY
 
 DAEMONS = {"charon-systemd", "strongswan-charon", "strongswan-starter"}
 # apt gets a status file of its own, in which only the daemon and its dependencies are installed.
+# strongSwan is one update behind, so any new plugin would upgrade charon, and restart it.
 SCRIPT = """
 set -e
 cd "$1" && : > status
 dpkg-deb --build package gossipsa.deb > /dev/null
 options="-o Dir::State::status=$1/status"
 options="$options -o Dir::Cache::pkgcache=$1/cache -o Dir::Cache::srcpkgcache=$1/sources"
-apt-get $options --simulate --no-install-recommends install python3 "$2" > plan
+apt-get $options --simulate --no-install-recommends install python3 $2 > plan
 packages=$(sed -n 's/^Inst \\(\\S*\\).*/\\1/p' plan)
 apt-cache $options show --no-all-versions $packages > shown
-sed 's/^Package: .*/&\\nStatus: install ok installed/' shown > status
+version=$(apt-cache $options show --no-all-versions libstrongswan | sed -n 's/^Version: //p')
+sed -e "s/$version/&~older/g" -e 's/^Package: .*/&\\nStatus: install ok installed/' shown > status
 apt-get $options --simulate --install-recommends install ./gossipsa.deb
 """
 
 
 @pytest.mark.lab
 @pytest.mark.long
-@pytest.mark.parametrize("daemon", ["charon-systemd", "strongswan-charon"])
+@pytest.mark.parametrize("daemon", ["charon-systemd", "strongswan-charon", ""])
 @pytest.mark.parametrize("name", systems.chosen())
-def test_installation_neither_removes_nor_adds_an_ike_daemon(name: str, daemon: str, tmp_path: Path) -> None:
+def test_installation_adds_strongswan_only_where_it_is_missing(
+    name: str, daemon: str, tmp_path: Path
+) -> None:
     system = systems.system(name)
     kernel.prepare(system)
     control = tmp_path / "package/DEBIAN/control"
@@ -43,7 +47,8 @@ def test_installation_neither_removes_nor_adds_an_ike_daemon(name: str, daemon: 
     steps = [line.split()[:2] for line in done.stdout.splitlines() if line.startswith(("Inst ", "Remv "))]
     installed = {package for step, package in steps if step == "Inst"}
     assert [package for step, package in steps if step == "Remv"] == []
-    assert installed & DAEMONS == set()
-    assert {"gossipsa", "libcharon-extra-plugins"} <= installed
-    # charon-systemd depends on the package with the VICI plugin, and strongswan-charon does not.
-    assert ("strongswan-swanctl" in installed) == (daemon == "strongswan-charon")
+    if daemon:
+        assert installed == {"gossipsa"}
+    else:
+        assert installed & DAEMONS == {"charon-systemd"}
+        assert {"gossipsa", "libcharon-extra-plugins", "strongswan-swanctl"} <= installed

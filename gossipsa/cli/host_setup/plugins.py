@@ -36,7 +36,8 @@ def plugin_steps(survey: HostSurvey, plugin: str) -> Iterator[str]:
     if not is_loaded and survey.installed_plugins is not None and plugin not in survey.installed_plugins:
         yield (
             f"Install charon's {plugin} plugin (Debian: apt install {_DEBIAN_PACKAGES[plugin]}): "
-            f"{_PURPOSES[plugin]}."
+            f"{_PURPOSES[plugin]}. apt may upgrade charon with it. Put SYSTEMD_OFFLINE=1 before `apt` to "
+            "prevent a restart, which would disconnect the clients."
         )
     listed = survey.settings.get("charon.load", "").replace("!", "").split()
     if listed and plugin not in listed and not is_modular(survey):
