@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 import time
 from pathlib import Path
 
@@ -11,7 +12,8 @@ import msgspec
 from gossipsa.cli._stop_hook import drain_for_stop
 from gossipsa.cli.asking import add_config, ask, ask_summary
 from gossipsa.core.drain import DrainReason
-from gossipsa.core.model.ineligible_reasons import summarise
+from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
+from gossipsa.daemon._drain_progress import addresses_in_transit, held_addresses
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus
@@ -41,7 +43,9 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
 def add_drain(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     _add_json(parser)
-    parser.add_argument("--wait", action="store_true", help="wait until all clients have moved")
+    parser.add_argument(
+        "--wait", action="store_true", help="wait until other gateways serve all clients and addresses"
+    )
     parser.add_argument(
         "--until-restart",
         action="store_true",
@@ -115,8 +119,8 @@ def _print_progress(status: GatewayStatus, *, draining: bool) -> None:
 
 
 def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> None:
-    shown = None
-    shown_s = 0.0
+    shown = last_left = None
+    progress_s = 0.0
     polls = 0
     is_empty = False
     while not is_empty:
@@ -128,20 +132,50 @@ def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> Non
         # A daemon that has just started does not know all its clients yet.
         is_known = status.draining and status.settled
         if is_known and status.owned != shown:
-            shown, shown_s = status.owned, time.monotonic()
+            shown = status.owned
             if as_json:
                 _print_progress(status, draining=True)
             else:
                 print(f"Draining {status.name}: {plural(status.owned, 'client')} remaining", flush=True)
-        elif is_known and status.owned and time.monotonic() - shown_s >= timeout_s:
+        left = (status.owned, status.unconfirmed, _unmoved_addresses(status))
+        # An address that goes back and forth is no progress.
+        if is_known and left[:2] != last_left:
+            last_left, progress_s = left[:2], time.monotonic()
+        elif is_known and any(left) and time.monotonic() - progress_s >= timeout_s:
+            if not status.owned:
+                raise GossipsaError(_say_what_has_not_arrived(status, timeout_s))
             status = msgspec.convert(ask(config, "status"), GatewayStatus)
             raise GossipsaError(_say_who_remains(status, timeout_s))
         # Moved clients may still have SAs here. Stopping charon now would send those clients a DELETE.
-        is_empty = is_known and status.owned == status.moving == 0
+        is_empty = is_known and not any(left) and not status.moving
         if not is_empty:
             time.sleep(POLL_S)
+    if peers := status.immovable.get(IneligibleReason.IKEV1, 0):
+        print(f"gossipsa: warning: {plural(peers, 'IKEv1 peer')} cannot be moved", file=sys.stderr)
+    for held in held_addresses(status):
+        cause = "is pinned" if held.pinned else "has no standby"
+        print(f"gossipsa: warning: {held.address} stays here, because it {cause}", file=sys.stderr)
     if not as_json:
         print(f"{status.name} is drained. Run `gossipsa undrain` to put it back into service.")
+
+
+def _unmoved_addresses(status: GatewayStatus) -> list[str]:
+    """The service addresses that can move, and that no other gateway holds yet."""
+    movable = [each for each in held_addresses(status) if each.takers and not each.pinned]
+    return [each.address for each in (*movable, *addresses_in_transit(status))]
+
+
+def _say_what_has_not_arrived(status: GatewayStatus, timeout_s: float) -> str:
+    if addresses := _unmoved_addresses(status):
+        return (
+            f"the drain is incomplete: no other gateway has taken {', '.join(addresses)} within "
+            f"{timeout_s:g} s. See `gossipsa events` for the cause, or run `gossipsa undrain`"
+        )
+    return (
+        f"the drain has lost {plural(status.unconfirmed, 'client')}: {status.name} is empty, but no other "
+        f"gateway has confirmed their takeover within {timeout_s:g} s. They may be asleep, or may have to "
+        "reconnect. `gossipsa status` and `gossipsa events` show the cause"
+    )
 
 
 def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:

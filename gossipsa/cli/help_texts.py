@@ -254,8 +254,9 @@ HELP = {
         "Clients stay connected while they move. The gateway takes over no clients until you run `gossipsa "
         "undrain`, even after a reboot. charon still accepts new connections, so first take the gateway out "
         "of DNS or the load balancer.",
-        "Before you stop charon, wait until the drain has finished: charon disconnects the clients that it "
-        "still has.",
+        "A reboot, or a stop or restart of strongSwan's systemd unit, drains the gateway by itself. Before "
+        "you stop charon in another way, wait until the drain has finished: charon disconnects the clients "
+        "that it still has.",
         ("Drain this gateway, and wait until it is empty", "sudo gossipsa drain --wait"),
     ),
     "undrain": _help(

@@ -72,6 +72,7 @@ class StopDrain:
         self._tell = tell
         self._joined_s = trio.current_time() + _JOINING_S
         self._has_charon = False
+        self._charon_obstacle = ""
         self._is_restarting = False
         self._is_draining = False
         self._progress = StopProgress(done=True)
@@ -94,7 +95,7 @@ class StopDrain:
         if isinstance(event, IkeDaemonStopped):
             self._has_charon = False
         elif isinstance(event, IkeDaemonStarted):
-            self._has_charon = True
+            self._has_charon, self._charon_obstacle = True, event.obstacle
             if not event.resumed:
                 self._ended_s = -math.inf
                 self._wake.set()
@@ -117,7 +118,8 @@ class StopDrain:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
         with trio.move_on_after(self._limit_s()):
             obstacle = await self._switch_over()
-        await self._drain(draining=True)
+        # Take nothing more. Addresses stay for the restart that first loads the ha plugin.
+        await self._drain(draining=not self._charon_obstacle)
         await self.notices.announce(Phase.RESTARTING if self._is_restarting else Phase.STOPPED)
         return self._outcome(obstacle)
 
@@ -142,6 +144,8 @@ class StopDrain:
             if not self._has_charon:
                 if now_s >= self._joined_s:
                     return "charon is not running"
+            elif self._charon_obstacle:
+                return self._charon_obstacle
             elif not status.settled:
                 self._show("looking for this gateway's clients")
             elif _is_empty(status):

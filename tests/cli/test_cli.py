@@ -21,7 +21,7 @@ from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, EXIT_INTERRUP
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.counts import Counts
 from gossipsa.key_files import read_gateway_keys
-from gossipsa.status import ClientStatus, GatewayStatus, IdentityStatus, MemberStatus
+from gossipsa.status import AddressStatus, ClientStatus, GatewayStatus, IdentityStatus, MemberStatus
 from gossipsa.wire.identity import decode_request
 from gossipsa.wire.text_form import TextKind, from_text
 from gossipsa.wire.trust import decode_trust_list
@@ -377,6 +377,26 @@ def test_drain_ends_and_names_the_clients_that_do_not_follow(
     assert said.out == "Draining a: 1 client remaining\n"
     assert "no client has moved for 0 s. a still serves 1 client (10.0.1.2:4500)." in said.err
     assert "`gossipsa undrain`" in said.err
+
+
+@pytest.mark.parametrize(
+    ("left", "exit_status", "complaint"),
+    [
+        ({"unconfirmed": 2}, EXIT_FAILED, "the drain has lost 2 clients"),
+        ({"state": "held", "holder": "a", "takers": ("b",)}, EXIT_FAILED, "has taken 192.0.2.100"),
+        ({"state": "yielded"}, EXIT_FAILED, "has taken 192.0.2.100"),
+        ({"state": "held", "holder": "a", "takers": ("b",), "pinned": True}, 0, "because it is pinned"),
+    ],
+)
+def test_drain_of_an_empty_gateway_reports_what_has_not_arrived(
+    left, exit_status, complaint, config, capsys
+) -> None:
+    if "state" in left:
+        left = {"addresses": (AddressStatus(address="192.0.2.100", **left),)}
+    status = msgspec.structs.replace(STATUS, draining=True, copies={}, **left)
+    with daemon_answering(config.parent / "a.sock", status=lambda: status):
+        assert main(["drain", "--wait", "--timeout", "0", "--config", str(config)]) == exit_status
+    assert complaint in capsys.readouterr().err
 
 
 def test_drain_that_is_undone_by_somebody_fails(

@@ -31,10 +31,12 @@ class AskGateway(Value, frozen=True, tag=80):
     topic: Annotated[str, Meta(max_length=32)]
     """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
     `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
-    with `{"home": name, "networks": [prefix, ...]}`."""
+    with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
+    sender's IKE daemon is about to stop. It has the number 0, and needs no response."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
-    ID in hexadecimal. For `networks`: the name of a home gateway."""
+    ID in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
+    during the drain, then `restarting` or `stopped`."""
     since: U64 = 0
     """For `events`: the number of the last event that the sender already has."""
     body: Secret = _NO_BODY

@@ -14,6 +14,7 @@ from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._stop_checks import check_stop_hooks
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
@@ -84,6 +85,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
+    if charon is not None and configuration.drain_on_stop_s:
+        survey.add(check_stop_hooks())
     if replicates_connections(configuration):
         survey.add(check_tracking_events(read_sysctl("events")))
     survey.add(check_frr(configuration))
