@@ -232,6 +232,14 @@ def _revoke(options: argparse.Namespace) -> None:
             f"the new list refuses enrolment key {grant.serial.hex()}, and expels the gateways that joined "
             "with it and have not been renewed since"
         )
+    for grant in grants:
+        if grant.serial not in trust.revoked_serials and any(map(grant.delegation.allows, names)):
+            serial = grant.serial.hex()
+            advise(
+                f"the new list closes enrolment key {serial} to new gateways, because {options.name} may "
+                "have it. If that host was stolen, remove it from all seeds, renew the gateways in `gossipsa "
+                f"enrolled`, and revoke the key too, even if it has expired: --serial {serial}"
+            )
     for one in hit:
         before = trust.refusal(one, now_s=now_s)
         verb = (

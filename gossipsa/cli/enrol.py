@@ -132,6 +132,8 @@ def _obstacle(key: EnrolmentKey, trust: TrustList, name: str, *, now_s: int) -> 
         )
     if trust.takes_back(name, grant.serial, limits.issued_s):
         return f"the name {name} was revoked after {subject} was created. {_NEW_KEY}"
+    if trust.closed_s(limits) is not None:
+        return f"{subject} is closed, because a gateway that may have it was revoked. {_NEW_KEY}"
     return None
 
 

@@ -83,6 +83,8 @@ def create_enrolment_key(options: argparse.Namespace) -> None:
             raise ConfigurationError(f"{options.out}: is a key of another mesh. Use another path")
         advise(f"kept {options.out}, which is {grant_state(grant, trust, now_s=now_s)}: {_limits(grant)}")
         return
+    # A revocation in this same second would close the new key.
+    now_s += any(entry.until_s == now_s for entry in trust.revoked_names)
     closes_s = now_s + max(1, round(options.hours * 3_600))
     key = make_enrolment_key(
         trust,
@@ -131,12 +133,14 @@ def recorded_grants(trust_file: Path, trust: TrustList) -> list[EnrolmentGrant]:
 
 
 def grant_state(grant: EnrolmentGrant, trust: TrustList, *, now_s: int) -> str:
-    """Whether an enrolment key can still enrol gateways: `valid`, `expired`, `revoked` or `retired`."""
+    """Whether an enrolment key can enrol gateways: `valid`, `closed`, `expired`, `revoked` or `retired`."""
     if grant.serial in trust.revoked_serials:
         return "revoked"
     if grant.authority not in trust.authorities:
         return "retired"
-    return "expired" if now_s > grant.delegation.closes_s else "valid"
+    if now_s > grant.delegation.closes_s:
+        return "expired"
+    return "valid" if trust.closed_s(grant.delegation) is None else "closed"
 
 
 def moment(unix_s: int) -> str:

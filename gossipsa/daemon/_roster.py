@@ -1,7 +1,7 @@
 """Remembers which gateways belong to the mesh, so that a dead one is still missed after a restart.
 
-SWIM's member list is not stored, and forgets dead members. The roster affects only the status. A gateway
-stays on it until it leaves the mesh or is revoked.
+SWIM's member list is not stored, and forgets dead members. A gateway stays on the roster until it leaves the
+mesh or is revoked. A stored roster, even an empty one, also shows that this gateway is not new to the mesh.
 """
 
 from __future__ import annotations
@@ -21,20 +21,22 @@ class Roster:
     """The other gateways that should be up.
 
     Args:
-        stored: the roster of the previous instance.
+        stored: the roster of the previous instance; None if there is none.
         serves_clients: False for a member that is not a gateway, such as an observer.
         keep: stores a changed roster.
     """
 
     def __init__(
         self,
-        stored: Iterable[KnownGateway],
+        stored: Iterable[KnownGateway] | None,
         *,
         keyring: Keyring,
         serves_clients: Callable[[GatewayName], bool],
         keep: Callable[[RememberGateways], None],
     ) -> None:
-        self._known = {each.identity.name: each for each in stored}
+        self._known = {each.identity.name: each for each in stored or ()}
+        if stored is not None:
+            keyring.note_established()
         self._keyring = keyring
         self._serves_clients = serves_clients
         self._keep = keep
@@ -56,6 +58,7 @@ class Roster:
         }
         if known != self._known:
             self._known = known
+            keyring.note_established()
             self._keep(RememberGateways(tuple(known.values())))
 
     def missing(self, members: Collection[str], *, running_s: float) -> tuple[MemberStatus, ...]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -101,8 +102,11 @@ def read_members(directory: Path) -> tuple[Endpoint, ...]:
     return _read_list(directory / MEMBERS_FILE, parse_endpoint, REMEMBERED_MAX)
 
 
-def read_gateways(directory: Path) -> tuple[KnownGateway, ...]:
-    """The other gateways that should be up; empty if the file is unreadable."""
+def read_gateways(directory: Path) -> tuple[KnownGateway, ...] | None:
+    """The other gateways that should be up; None if there never were any; empty if the file is unreadable."""
+    with suppress(OSError):
+        if not (directory / GATEWAYS_FILE).exists():
+            return None
     return _read_list(directory / GATEWAYS_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
 
 

@@ -69,6 +69,10 @@ class Keyring:
     that it enrolled is therefore admitted only if it is vouched for: by a member that has admitted it, by
     this gateway's stored state, or by answering at the address of a seed.
 
+    The same holds once a revocation has closed the key (`TrustList.closed_s`), except that the revoked host
+    may be a seed. A seed's address then counts only for a gateway that was authorised after the revocation
+    and has never been in the mesh, because it has no other way in.
+
     Implements `swim.credentials.Credentials`.
 
     Args:
@@ -99,6 +103,7 @@ class Keyring:
         self._by_encoded: dict[bytes, Peer] = {}
         self._refused: list[RefusedIdentity] = []
         self._last_refusal = ""
+        self._is_established = False
         self._enrolled: dict[GatewayName, Peer] = {}
 
     @property
@@ -194,7 +199,7 @@ class Keyring:
             identity.signing_key, Domain.MEMBERSHIP, statement, signature
         )
 
-    def meet(self, encoded: bytes, *, is_vouched: bool = False) -> Met | None:
+    def meet(self, encoded: bytes, *, is_vouched: bool = False, is_seed: bool = False) -> Met | None:
         """Like `admit`, for the name in the identity. Return None if it is forged or of another mesh."""
         known = self._by_encoded.get(encoded)
         if known is not None:
@@ -207,11 +212,17 @@ class Keyring:
         except IdentityError:
             self._refuse("", "not genuine")
             return None
-        is_admitted = self._judge(shown, encoded, self._peers.get(shown.name), is_vouched=is_vouched)
+        is_admitted = self._judge(
+            shown, encoded, self._peers.get(shown.name), is_vouched=is_vouched, is_seed=is_seed
+        )
         reason = "" if is_admitted else self._last_refusal
         return Met(shown, is_admitted, reason) if shown.mesh == self.mesh else None
 
     # Changes of trust and time
+
+    def note_established(self) -> None:
+        """Record that this gateway is in the mesh, or was before a restart."""
+        self._is_established = True
 
     def follow(self, newer: TrustList) -> bool:
         """Switch to a newer trust list if `TrustList.accepts` it. Return whether it was adopted."""
@@ -261,7 +272,15 @@ class Keyring:
         enrolled, self._enrolled = tuple(self._enrolled.values()), {}
         return enrolled
 
-    def _judge(self, shown: MeshIdentity, encoded: bytes, known: Peer | None, *, is_vouched: bool) -> bool:
+    def _judge(
+        self,
+        shown: MeshIdentity,
+        encoded: bytes,
+        known: Peer | None,
+        *,
+        is_vouched: bool,
+        is_seed: bool = False,
+    ) -> bool:
         refusal = self._trust.refusal(shown, now_s=self.calendar.now_s)
         if refusal is Refusal.EXPIRED and known is not None and known.identity.renews(shown):
             # The gateway was offline when its identity was renewed, and has not received the new one yet.
@@ -272,7 +291,9 @@ class Keyring:
             return self._refuse(shown.name, "our own name")
         if known is not None and not shown.outranks(known.identity):
             return shown.has_keys_of(known.identity) or self._refuse(shown.name, "superseded")
-        if isinstance(shown, EnrolledIdentity) and (limit := self._limit(shown, is_vouched=is_vouched)):
+        if isinstance(shown, EnrolledIdentity) and (
+            limit := self._limit(shown, known, is_vouched=is_vouched, is_seed=is_seed)
+        ):
             return (known is not None and shown.has_keys_of(known.identity)) or self._refuse(
                 shown.name, limit
             )
@@ -287,12 +308,25 @@ class Keyring:
             self._enrolled[shown.name] = peer
         return True
 
-    def _limit(self, shown: EnrolledIdentity, *, is_vouched: bool) -> str | None:
+    def _limit(
+        self, shown: EnrolledIdentity, known: Peer | None, *, is_vouched: bool, is_seed: bool
+    ) -> str | None:
         """Return the limit of its enrolment key that admitting this identity would exceed, if any."""
-        if not is_vouched and self.calendar.now_s > shown.delegation.closes_s + CLOCK_TOLERANCE_S:
+        if not is_vouched and (closed_s := self._trust.closed_s(shown.delegation)) is not None:
+            is_newcomer = not self._is_established and self.own.authorised_s > closed_s
+            if not (is_seed and is_newcomer):
+                return "enrolment key closed"
+        if (
+            not (is_vouched or is_seed)
+            and self.calendar.now_s > shown.delegation.closes_s + CLOCK_TOLERANCE_S
+        ):
             return "enrolment key expired"
         identities = (self.own, *(peer.identity for peer in self._peers.values()))
         siblings = sum(each.serial == shown.serial and each.name != shown.name for each in identities)
+        if not is_vouched and known is not None and not shown.has_keys_of(known.identity):
+            # Another host needs a free place, even under an enrolled name. A member's decision is followed,
+            # so that the mesh agrees on one identity.
+            siblings += known.identity.serial == shown.serial
         return "enrolment key used up" if siblings >= shown.delegation.gateways_max else None
 
     def _refuse(self, name: str, reason: str) -> bool:

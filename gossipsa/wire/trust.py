@@ -17,6 +17,7 @@ from gossipsa.errors import PeerError
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.identity import (
+    Delegation,
     EnrolledIdentity,
     Label,
     MeshIdentity,
@@ -146,6 +147,14 @@ class TrustList(Value, frozen=True):
         return serial in self.revoked_serials or any(
             name == entry.name and issued_s <= entry.until_s for entry in self.revoked_names
         )
+
+    def closed_s(self, delegation: Delegation) -> int | None:
+        """Return when a gateway that may have this enrolment key was last revoked; None if none was.
+
+        The key is then closed to new gateways, or that host could return under another name.
+        """
+        later = (entry for entry in self.revoked_names if delegation.issued_s <= entry.until_s)
+        return max((entry.until_s for entry in later if delegation.allows(entry.name)), default=None)
 
     def has_ended(self, level: int) -> bool:
         """Return True if the operator has disabled this protocol level with `authority end-upgrade`."""

@@ -98,3 +98,39 @@ def test_enrolment_key_never_displaces_an_admitted_gateway(order):
 def test_enrolling_again_does_not_evade_a_revocation(what):
     ring = keyring(trust=revoke(TRUST, AUTHORITY, now_s=NOW_S, **what))
     assert refusal(ring, enrolled("vpn-1", now_s=NOW_S + 10), is_vouched=True) == "revoked"
+
+
+@pytest.mark.parametrize("is_seed", [False, True])
+def test_used_up_key_admits_no_other_host_under_an_enrolled_name(is_seed):
+    ring = keyring()
+    assert refusal(ring, enrolled("vpn-1")) is None
+    assert refusal(ring, enrolled("vpn-1", host="rebuilt", now_s=NOW_S + 1)) is None
+    assert refusal(ring, enrolled("vpn-2")) is None
+    other = enrolled("vpn-2", host="other", now_s=NOW_S + 1)
+    assert refusal(ring, other, is_seed=is_seed) == "enrolment key used up"
+    assert refusal(ring, enrolled("vpn-2", now_s=NOW_S + 2)) is None
+    assert ring.identity_of("vpn-2").not_before_s == NOW_S + 2
+
+
+@pytest.mark.parametrize("is_seed", [False, True])
+def test_revoking_a_gateway_closes_its_key_and_keeps_the_others(is_seed):
+    ring = keyring(trust=revoke(TRUST, AUTHORITY, now_s=NOW_S, names=("vpn-1",)))
+    assert refusal(ring, enrolled("vpn-9"), is_seed=is_seed) == "enrolment key closed"
+    assert refusal(ring, enrolled("vpn-2"), is_vouched=True) is None
+    assert refusal(ring, enrolled("vpn-2")) is None
+    assert refusal(ring, enrolled("vpn-2", host="vpn-1", now_s=NOW_S + 1)) == "enrolment key closed"
+
+
+@pytest.mark.parametrize(("name", "now_s"), [("mail", NOW_S), ("vpn-1", NOW_S - 61)])
+def test_unrelated_or_earlier_revocation_leaves_a_key_open(name, now_s):
+    ring = keyring(trust=revoke(TRUST, AUTHORITY, now_s=now_s, names=(name,)))
+    assert refusal(ring, enrolled("vpn-1")) is None
+
+
+def test_only_a_newcomer_accepts_a_seed_of_a_closed_key():
+    trust = revoke(TRUST, AUTHORITY, now_s=NOW_S - 1, names=("vpn-1",))
+    identity = msgspec.structs.replace(identity_of("a"), not_before_s=NOW_S)
+    ring = Keyring(keys=keys_of("a"), identity=identity, trust=trust, unix_s=NOW_S)
+    assert refusal(ring, enrolled("vpn-2"), is_seed=True) is None
+    ring.note_established()
+    assert refusal(ring, enrolled("vpn-9"), is_seed=True) == "enrolment key closed"

@@ -245,7 +245,7 @@ class Introductions:
         call = self._by_nonce.get(introduction.nonce)
         if call is None:
             raise IntroductionError("unsolicited answer")
-        met = self._keyring.meet(introduction.identity, is_vouched=call.kind is CallKind.SEED)
+        met = self._keyring.meet(introduction.identity, is_seed=call.kind is CallKind.SEED)
         if met is None:
             return None
         self._note(met, call.endpoint, met.refusal, refuses_us=False, now_ns=now_ns)

@@ -35,7 +35,7 @@ async def says(host, text):
 
 
 async def remembers(host, count):
-    return len(read_gateways(host.files.configuration.with_suffix(".state"))) == count
+    return len(read_gateways(host.files.configuration.with_suffix(".state")) or ()) == count
 
 
 def key_for(count):
@@ -80,6 +80,25 @@ async def test_used_up_key_is_named_on_both_sides(tmp_path, nursery):
     await until(partial(says, first, f"refuses {cause}"))
     await until(partial(says, first, f"is refused by {cause}"))
     assert await sees(second)
+
+
+async def test_revoked_seed_stays_out_under_another_name(tmp_path, nursery):
+    files, key = mesh(tmp_path, 2), key_for(2)
+    for each in files:
+        install(each, key)
+    good, revoked = await started(files, nursery)
+    await until(partial(remembers, good, 1))
+    await revoked.kill()
+    await good.kill()
+    newer = revoke(TRUST, AUTHORITY, names=(files[1].name,), now_s=int(time.time()))
+    (tmp_path / "trust").write_bytes(trust_list_text(encode(newer)))
+    text = files[1].configuration.read_text()
+    files[1].configuration.write_text(text.replace(f'name = "{files[1].name}"', 'name = "spare"'))
+    install(files[1], key, name="spare")
+    await revoked.start()
+    await good.start()
+    await until(partial(says, good, f"refuses spare at {files[1].mesh}: its enrolment key was closed"))
+    assert await sees(good)
 
 
 async def test_duplicate_name_is_named(tmp_path, nursery):
