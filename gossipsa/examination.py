@@ -120,6 +120,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     accepts_first_release: bool = False
     """True while the trust list still admits the weaker handshake of version 0.1.0, that is, until `gossipsa
     authority end-upgrade`."""
+    local_selectors: tuple[str, ...] = ()
+    """The address ranges that clients may send to, from the local traffic selectors of all connections."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

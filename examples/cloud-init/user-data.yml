@@ -1,12 +1,15 @@
 #cloud-config
 # Enrols a host whose image has strongSwan, its connections, and the gossipsa package, but no /etc/gossipsa.
 # The gateway takes its name from the host name. Each gateway needs its own pool. See docs/deployments/fleet.md.
-write_files:
-  - path: /run/gossipsa-enrolment.key
-    permissions: "0600"
-    content: gossipsa-enrolment-key:...
+#
+# Never put the enrolment key here: user data stays readable on the host. This example fetches the key from
+# AWS Secrets Manager. For another secret store, replace the `aws` command with one that prints the key.
+bootcmd:
+  # The metadata service hands out the credentials for that store. Keep clients and other users from it.
+  - iptables -I FORWARD -d 169.254.0.0/16 -j DROP
+  - iptables -I OUTPUT -d 169.254.169.254 -p tcp --dport 80 -m owner ! --uid-owner 0 -j REJECT
 runcmd:
   - >-
-    gossipsa enrol /run/gossipsa-enrolment.key --site office --pool staff=10.99.4.0/24
+    aws secretsmanager get-secret-value --secret-id gossipsa-enrolment --query SecretString --output text
+    | gossipsa enrol - --site office --pool staff=10.99.4.0/24
     --standby-for 192.0.2.100 --linked-address 192.0.2.100=10.0.0.100 --restart-charon
-    && rm /run/gossipsa-enrolment.key

@@ -123,6 +123,8 @@ def test_upgrade_reaches_every_gateway_and_loses_no_packet(found):
 def test_booted_image_joins_and_its_client_fails_over(found):
     assert "status: done" in found["cloud_init"]
     assert not found["key_file_remains"]
+    assert "-A FORWARD -d 169.254.0.0/16 -j DROP" in found["rules"]
+    assert "! --uid-owner 0" in found["rules"]
     assert found["members"] == dict.fromkeys(GATEWAYS, "alive")
     assert [line.split()[0] for line in found["enrolled"].splitlines()] == ["GATEWAY", "delta"]
     assert len(found["new_owners"]) == 1

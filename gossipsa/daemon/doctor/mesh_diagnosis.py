@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 import msgspec
 from msgspec.structs import replace
 
+from gossipsa.daemon.doctor._exposure_checks import check_exposure
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.connection_checks import check_connections, compare_nat
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
@@ -132,6 +133,7 @@ def diagnose_mesh(
     if firewall is not None:
         survey.add(check_firewall(firewall[0], digests, own=name))
         survey.add(check_connections(firewall[0], digests, own=name, older=reports.older))
+        survey.add(check_exposure(firewall[0], own.digest, reports.status.members))
         survey.add([_firewall_gap(firewall[1])])
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:
         reason = f"the rules of {named(with_charon)} were not listed"
