@@ -131,9 +131,11 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     """When its identity expires, in Unix seconds; 0 if unknown."""
     stranded: int = 0
     """For a gateway that has left the mesh: how many of its clients this gateway still holds a copy of. These
-    clients stayed with charon there, and would not fail over. 0 for every other gateway."""
+    clients stayed with charon there, and their copies are no longer updated. 0 for every other gateway."""
     ike_daemon_down: bool = False
     """True if it reports that its charon is not running or does not respond."""
+    uplink_down: bool = False
+    """True if it reports that the link over which its clients arrive is down."""
     has_unserved: bool = False
     """True if it reports clients that it could not take over."""
 
@@ -373,6 +375,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     its own yet."""
     ike_daemon_down: bool = False
     """True while charon is not running or does not respond."""
+    uplink_down: bool = False
+    """True while the link over which clients arrive is down."""
     unserved: int = 0
     """Clients that this gateway could not take over, and keeps trying to."""
     refusals: tuple[RefusalStatus, ...] = ()

@@ -13,7 +13,7 @@ groups:
         labels: {severity: critical}
         annotations:
           condition: clients-not-served
-          summary: "{{ $labels.instance }} could not take over some clients of a gateway that is down"
+          summary: "{{ $labels.instance }} reports clients that could not be taken over"
           description: "These clients have no service until they answer or reconnect. `gossipsa doctor` shows why."
 
       - alert: GossipsaAddressNotServed
@@ -22,7 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           condition: address-not-served
-          summary: "{{ $labels.instance }} reports a service address that no gateway holds"
+          summary: "{{ $labels.instance }} reports a service address that is not served"
           description: "Clients cannot reach this address. `gossipsa addresses` and `gossipsa events` show why."
 
       - alert: GossipsaAlone
@@ -42,8 +42,8 @@ groups:
         labels: {severity: critical}
         annotations:
           condition: gateway-fault
-          summary: "A fault on {{ $labels.instance }} prevents failover"
-          description: "The fault is in its configuration, its kernel or charon. `gossipsa doctor` there gives the cause and the remedy."
+          summary: "{{ $labels.instance }} reports a fault that prevents failover"
+          description: "The fault is in a gateway's configuration, kernel or charon. `gossipsa doctor` gives the gateway, the cause and the remedy."
 
       - alert: GossipsaNameLost
         expr: gossipsa_name_lost == 1
@@ -60,7 +60,7 @@ groups:
         labels: {severity: critical}
         annotations:
           condition: identity-refused
-          summary: "{{ $labels.instance }} reports a mesh identity that has expired or was revoked"
+          summary: "{{ $labels.instance }} reports a mesh identity that has expired, was revoked or is refused"
           description: "The gateway with that identity is excluded from the mesh. `gossipsa status` names it."
 
       - alert: GossipsaIdentityEndsNow
@@ -97,7 +97,7 @@ groups:
         annotations:
           condition: gateway-down
           summary: "{{ $labels.instance }} sees gateways down: {{ $value }}"
-          description: "`gossipsa status` names them. A gateway that never returns is forgotten after 24 hours by default."
+          description: "`gossipsa status` names them. Revoke a gateway that will not return."
 
       - alert: GossipsaDrillFailed
         expr: gossipsa_health_condition{condition="drill-failed"} == 1

@@ -253,7 +253,7 @@ class Inspection:
             return (each and self._with_ikev1(each) for each in self._plan.rehearse(gateway))
         if self._swim.state(gateway) is not MemberState.LEFT:
             return self._plan.rehearse(gateway)
-        # Copies of its clients may remain here, but no gateway would notice its failure and use them.
+        # Copies of its clients may remain here, but they are no longer updated, so nothing is promised.
         clients = len(self._store.clients_of(gateway))
         rehearsal = Rehearsal(
             gateway=gateway,
@@ -465,6 +465,7 @@ class Inspection:
                     failed_checks=metadata.failed_checks if metadata else 0,
                     ike_daemon_down=metadata is not None and metadata.ike_daemon_down,
                     has_unserved=metadata is not None and metadata.has_unserved,
+                    uplink_down=metadata is not None and metadata.uplink_down,
                     address=str(member.endpoint),
                     level=self._mesh.level(member.name),
                     authority=identity.authority.hex() if identity else "",

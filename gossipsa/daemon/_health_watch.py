@@ -40,11 +40,13 @@ class HealthWatch:
         *,
         roster: Roster,
         prober: IkeProber,
+        is_uplink_down: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
     ) -> None:
         self._inspection = inspection
         self._roster = roster
         self._prober = prober
+        self._is_uplink_down = is_uplink_down
         self._tell = tell
         self._began_s = trio.current_time()
         self._has_ike_daemon: bool | None = None
@@ -66,6 +68,7 @@ class HealthWatch:
             status,
             members=status.members + (() if is_joining else self._roster.missing(names, running_s=running_s)),
             ike_daemon_down=self._is_ike_daemon_down(),
+            uplink_down=self._is_uplink_down(),
             addresses=tuple(
                 replace(each, answers=self._answers.get(each.address)) for each in status.addresses
             ),
@@ -100,7 +103,9 @@ class HealthWatch:
             has_unserved = self._inspection.count_unserved() > 0
             # The next standby often serves such a client at once, which is not worth gossip.
             faults = FaultsFound(
-                ike_daemon_down=self._is_ike_daemon_down(), has_unserved=has_unserved and had_unserved
+                ike_daemon_down=self._is_ike_daemon_down(),
+                has_unserved=has_unserved and had_unserved,
+                uplink_down=self._is_uplink_down(),
             )
             # Faults are repeated, because the core withholds them while an old release is in the mesh.
             if faults != none or told != none:

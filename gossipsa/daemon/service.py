@@ -319,7 +319,13 @@ class Service:
             serves_clients=inspection.serves_clients,
             keep=self._state.keep,
         )
-        return HealthWatch(inspection, roster=roster, prober=prober, tell=self._tell)
+        return HealthWatch(
+            inspection,
+            roster=roster,
+            prober=prober,
+            is_uplink_down=lambda: bool(self._links and self._links.uplink_problem),
+            tell=self._tell,
+        )
 
     def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
         if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:

@@ -52,6 +52,8 @@ class GatewayMetadata(Value, frozen=True):
     """True while its IKE daemon is not running or does not respond. Used only for the health summary."""
     has_unserved: bool = False
     """True while it has clients that it could not take over. Used only for the health summary."""
+    uplink_down: bool = False
+    """True while the link over which its clients arrive is down. Used only for the health summary."""
 
     @property
     def faults(self) -> int:

@@ -17,6 +17,7 @@ class FaultsFound(Input, frozen=True):
 
     ike_daemon_down: bool = False
     has_unserved: bool = False
+    uplink_down: bool = False
 
 
 class OwnMetadata:
@@ -44,6 +45,7 @@ class OwnMetadata:
                 failing_checks=failing,
                 ike_daemon_down=self._faults.ike_daemon_down,
                 has_unserved=self._faults.has_unserved,
+                uplink_down=self._faults.uplink_down,
             ),
             LEVEL if failed or failing or self._faults != FaultsFound() else OLDEST_LEVEL,
         )

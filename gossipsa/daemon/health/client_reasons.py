@@ -99,7 +99,8 @@ def stranded_reasons(statuses: Iterable[GatewayStatus]) -> Iterator[Reason]:
             Condition.CLIENTS_UNPROTECTED,
             Check.CLIENTS,
             name,
-            "gossipsa was stopped there without a drain, so the clients that stayed are unprotected",
+            "gossipsa was stopped there without a drain, so the clients that stayed are unprotected "
+            "once they rekey",
             "start gossipsa there. Before you retire a gateway, run `gossipsa drain --wait` on it",
         )
 

@@ -26,7 +26,7 @@ class Condition(StrEnum):
     CLIENTS_NOT_SERVED = "clients-not-served"
     """Clients could not be taken over, in a failover or a planned move."""
     ADDRESS_NOT_SERVED = "address-not-served"
-    """A service address has no holder, or its holder's charon does not answer."""
+    """A service address has no holder, or its holder's charon or uplink is down."""
     IDENTITY_REFUSED = "identity-refused"
     """A gateway is excluded from the mesh: its mesh identity is invalid, is refused, or is used twice."""
     NO_STANDBY = "no-standby"

@@ -235,15 +235,17 @@ def time_left(seconds: int) -> str:
 
 def _address_reasons(status: GatewayStatus) -> Iterator[Reason]:
     up = {status.name, *(member.name for member in status.members if member.state in UP_STATES)}
-    without_charon = {member.name for member in status.members if member.ike_daemon_down}
+    gateways: tuple[GatewayStatus | MemberStatus, ...] = (status, *peers(status))
+    broken = {each.name: "uplink" for each in gateways if each.uplink_down}
+    broken |= {each.name: "charon" for each in gateways if each.ike_daemon_down}
     if _is_charon_down(status):
-        without_charon.add(status.name)
+        broken[status.name] = "charon"
     for each in status.addresses:
         if each.holder not in up:
             yield from _without_live_holder(each, status)
-        elif without_charon >= {each.holder, *each.others}:
-            cause = f"holds the service address {each.address}, but its charon is down"
-            remedy = "start strongSwan there; `gossipsa addresses` shows whether the address has a standby"
+        elif broken.keys() >= {each.holder, *each.others}:
+            cause = f"holds the service address {each.address}, but its {broken[each.holder]} is down"
+            remedy = "repair it; `gossipsa addresses` shows whether a standby can take the address"
             yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, each.holder, cause, remedy)
         elif not each.takers and reachable_peers(status):
             yield reason(

@@ -89,6 +89,16 @@ CASES = {
         "critical",
         "address-not-served gateway-fault",
     ),
+    "address without uplink": (
+        replace(WELL, uplink_down=True, addresses=(ADDRESS,)),
+        "critical",
+        "address-not-served",
+    ),
+    "peer without uplink": (
+        replace(with_other(uplink_down=True), addresses=(AT_OTHER,)),
+        "critical",
+        "address-not-served",
+    ),
     "unserved elsewhere": (with_other(has_unserved=True), "critical", "clients-not-served"),
     "refuses a host": (replace(WELL, refusals=(REFUSAL,)), "healthy", "gateway-refused"),
     "is refused": (
