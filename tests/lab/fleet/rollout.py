@@ -150,7 +150,10 @@ class Rollout:
         host.write("/etc/cloud/cloud.cfg.d/99_lab.cfg", _CLOUD_CONFIG)
         user_data = (REPOSITORY / "examples/cloud-init/user-data.yml").read_text()
         seed = "/var/lib/cloud/seed/nocloud"
-        host.write(f"{seed}/user-data", user_data.replace("gossipsa-enrolment-key:...", self._key))
+        host.write(f"{seed}/user-data", user_data)
+        # The lab has no secret store.
+        host.write("/usr/local/bin/aws", f"#!/bin/sh\necho '{self._key}'\n")
+        host.path("/usr/local/bin/aws").chmod(0o700)
         host.write(f"{seed}/meta-data", f"instance-id: i-1\nlocal-hostname: {host.name}\n")
         say(f"{host.name} boots from its image")
         host.power_on()
@@ -158,7 +161,10 @@ class Rollout:
         done = self._operator.type(host.name, "cloud-init status --wait --long")
         self.findings["cloud_init"] = done.stdout
         self._operator.type(host.name, "grep gossipsa /var/log/cloud-init-output.log")
-        self.findings["key_file_remains"] = host.running_path("/run/gossipsa-enrolment.key").exists()
+        places = "/var/lib/cloud /run/cloud-init /var/log/cloud-init* /etc/gossipsa /var/lib/gossipsa"
+        search = f"grep -rlF gossipsa-enrolment-key: {places} || test $? = 1"
+        self.findings["key_file_remains"] = self._operator.type(host.name, search).stdout
+        self.findings["rules"] = self._operator.type(host.name, "iptables -S").stdout
 
     def fail_over(self) -> None:
         """Connect a client to the gateway that cloud-init enrolled, and cut that gateway's power."""
