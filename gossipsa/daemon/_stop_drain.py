@@ -130,7 +130,7 @@ class StopDrain:
                 await self._drain(draining=True)
                 if (obstacle := await self._await_moves()) != _NO_STANDBY:
                     break
-                # Serve again, so that an address which the standby has not taken can return.
+                # Serve again: a gateway that is stopping too may need this one as its standby.
                 await self._drain(draining=False)
             await self.notices.announce(Phase.WAITING)
         return obstacle

@@ -111,9 +111,9 @@ class Configuration:
     """The directory for state that must survive a restart, such as the newest trust list, the addresses of
     other gateways, and whether this gateway is draining. It holds no keys."""
     leave_on_stop: bool
-    """Whether a stopping daemon tells the mesh that it is leaving. If true, the gateway is not declared dead
-    afterwards, so its clients do not fail over until gossipsa runs again. If false, the gateway is declared
-    dead, but keeps its clients for as long as its IKE daemon answers liveness probes."""
+    """Whether a stopping daemon tells the mesh that it is leaving. If true, the gateway is shown as `left`,
+    and otherwise as `failed`. Either way, it keeps its clients for as long as its IKE daemon answers liveness
+    probes."""
     charon: CharonSettings | None
     """The IKE daemon on this gateway: `"strongswan"`, or `"none"` for demos and tests, where clients are
     added through the admin socket. `ike = "none"` at the top of the file is short for this table with `daemon

@@ -197,8 +197,9 @@ class ClientContexts:
         return self.counts[State.CLAIMING] + self.counts[State.QUEUED]
 
     def is_leaving(self, client: ClientId) -> bool:
+        """True for a former client, also a released one, about which the IKE daemon's reports are stale."""
         context = self._contexts.get(client)
-        return context is not None and context.is_leaving
+        return context is not None and (context.is_leaving or context.installed.released is not None)
 
     def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
         """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""
