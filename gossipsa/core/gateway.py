@@ -28,7 +28,7 @@ from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentitie
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
 from gossipsa.core.model._uplink import UplinkChecked
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, OwnedClientChanged, Report, SendDatagram
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.replica_set import ReplicaSet
@@ -289,12 +289,8 @@ class Gateway:
             if isinstance(effect, Report):
                 self._counts[effect.event] += effect.count
                 self.inspection.note(effect, now_ns=now_ns)
-            elif (
-                isinstance(effect, OwnedClientChanged)
-                and self._drain_state.reasons
-                and self._is_released(effect.client)
-            ):
-                self._released_in_drain.add(effect.client)
+                if effect.event == "client-released" and effect.client and self._drain_state.reasons:
+                    self._released_in_drain.add(effect.client)
         return tuple(effects)
 
     def next_deadline_ns(self) -> int | None:
@@ -329,10 +325,7 @@ class Gateway:
 
     @property
     def unconfirmed_moves(self) -> int:
-        """How many clients were released in the current drain, and have no known new owner.
-
-        They are counted only for a driver that handles `OwnedClientChanged`.
-        """
+        """How many clients were released in the current drain, and have no known new owner."""
         return sum(map(self._is_released, self._released_in_drain))
 
     @property

@@ -42,6 +42,7 @@ _SAME_STOP_S = 5.0
 _KEPT_S = 90.0
 """The drain ends after this time even if charon has not restarted: the stop may have been cancelled."""
 _IDLE_ROLES = ("owner", "replica", "held")
+_TEMPORARY = frozenset({IneligibleReason.NOT_CHECKED, IneligibleReason.NO_LANE})
 _NO_STANDBY = "no standby is available"
 
 
@@ -118,8 +119,9 @@ class StopDrain:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
         with trio.move_on_after(self._limit_s()):
             obstacle = await self._switch_over()
-        # Take nothing more. Addresses stay for the restart that first loads the ha plugin.
-        await self._drain(draining=not self._charon_obstacle)
+        if self._has_charon and not self._charon_obstacle:
+            # Take nothing more. The restart that first loads charon's plugins leaves the addresses here.
+            await self._drain(draining=True)
         await self.notices.announce(Phase.RESTARTING if self._is_restarting else Phase.STOPPED)
         return self._outcome(obstacle)
 
@@ -166,11 +168,11 @@ class StopDrain:
             await trio.sleep(_STEP_S)
 
     async def _has_copies(self, status: GatewayStatus) -> bool:
-        """False while a standby that has just started lacks its copies, its charon or its connections."""
+        """False while a standby that has just started lacks copies, lanes, charon or its connections."""
         if status.owned and status.copies.get("0") == status.owned:
             # A mesh without replicas lacks nothing: the drain makes its own copies.
             return status.short_since_s is None and not status.immovable
-        return IneligibleReason.NOT_CHECKED not in (await self._rehearse(self._inspection.name)).left
+        return _TEMPORARY.isdisjoint((await self._rehearse(self._inspection.name)).left)
 
     async def _take_turn(self) -> bool:
         """Let other gateways finish their drains, which may need this one. False if no standby is left.
