@@ -156,7 +156,8 @@ class RecordedEnrolmentKey(msgspec.Struct):
     ends: int
     """When it expires, in Unix seconds."""
     state: str
-    """`valid`, `expired`, `revoked`, or `retired` if its authority was retired."""
+    """`valid`, `expired`, `revoked`, `closed` by the revocation of a gateway, or `retired` if its authority
+    was retired."""
 
 
 class AuthorityState(msgspec.Struct):

@@ -225,6 +225,8 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts) -> GatewayDigest:
     for pool in pools_in_use(charon):
         if pool.bounds is not None:
             pools[f"{pool.name} ({pool.source})" if pool.name in pools else pool.name] = str(pool)
+    children = (child for each in charon.connections.values() for child in each.listed.children.values())
+    selectors = {f"{each.first}-{each.last}" for child in children for each in child.local if each}
     return replace(
         digest,
         charon_version=charon.version,
@@ -237,6 +239,7 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts) -> GatewayDigest:
             )
             for name, each in charon.connections.items()
         },
+        local_selectors=tuple(sorted(selectors)),
         pools=pools,
         has_updown=any(
             child.updown
