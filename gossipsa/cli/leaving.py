@@ -23,4 +23,7 @@ def _leave(options: argparse.Namespace) -> None:
     )
     if owned := sum(status["copies"].values()):
         clients = plural(owned, "client stays", "clients stay")
-        print(warning(f"{clients} connected to this gateway, without failover protection"), file=sys.stderr)
+        print(
+            warning(f"{clients} connected to this gateway, without failover protection after the next rekey"),
+            file=sys.stderr,
+        )

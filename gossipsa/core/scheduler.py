@@ -61,7 +61,7 @@ class Membership(IntEnum):
     FAILED = auto()
     """Its clients must be taken over. Follows LOST, once this gateway's clients have new replicas."""
     LEFT = auto()
-    """It left on purpose, and its clients stay where they are. Follows LOST."""
+    """It left on purpose, and keeps its clients while its IKE daemon answers. Follows LOST."""
     RESTARTED = auto()
     """A new instance of it has replaced the previous one."""
 

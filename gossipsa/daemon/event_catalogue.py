@@ -56,8 +56,8 @@ _MEMBERSHIP = (
         "gateway-left",
         "info",
         "{gateway} left the mesh",
-        "A gateway announced that its daemon is stopping. Its clients stay with its IKE daemon and do not "
-        "fail over.",
+        "A gateway announced that its daemon is stopping. Its clients stay with its IKE daemon, and fail "
+        "over if that stops answering.",
     ),
     EventKind(
         "gateway-restarted",
