@@ -37,7 +37,9 @@ class Stops(Testbed):
         for section in self._sections_before(CHECK):
             self._operator.follow(self._page[section])
         for user in self._deployment.users:
-            self._add_client(user)
+            client = self._start_client(user)
+            client.use_later_server()
+            self._connect(client)
         self._keep_sessions()
         self._lose_sessions()
 
