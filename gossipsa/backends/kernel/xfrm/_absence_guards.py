@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Collection, Iterable, Mapping, Set
 
+from gossipsa.backends.guards._quick_cover import quick_cover
 from gossipsa.backends.guards._traffic import ANYWHERE, Match
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH, cover
 from gossipsa.backends.guards.home_networks import NETWORKS_MAX
@@ -118,7 +119,9 @@ class AbsenceGuards:
         peers = {_first(match.destination): peer for match, peer in traffic.items()}
         routes = [
             ClientRoute(each.to_network(), peers.get(_first(each)) or next(iter(peers.values())))
-            for each in cover((match.destination for match in traffic), at_most=NETWORKS_MAX)
+            for each in quick_cover(
+                (match.destination for match in traffic), width=width, at_most=NETWORKS_MAX
+            )
         ]
         self._used.add(group)
         await self._tables.replace(
