@@ -10,13 +10,14 @@ The simulator runs these procedures with faults between the steps: see `sim/inst
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Protocol
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.abandoned_imports import AbandonedImports
 from gossipsa.backends.install.backends import Backends, Reasons, only, without
-from gossipsa.backends.install.client_parts import blocks_of, counters_in, sa_ids, sa_pairs
+from gossipsa.backends.install.client_parts import blocks_of, client_routes, counters_in, sa_ids, sa_pairs
 from gossipsa.backends.install.kernel_only import KernelOnlyClients
 from gossipsa.backends.install.packet_limits import lane_limit
 from gossipsa.backends.install.replay_windows import DeletedWindows
@@ -363,7 +364,7 @@ class ClientInstaller:
         for effect in batch:
             if effect.present:
                 self._backends.raise_generation(effect.client, effect.generation)
-        self._report_routes(await self._backends.route(here, moved=False))
+        await self._route_served(here, moved=False)
         self._report_routes(await self._backends.delete_routes(gone))
         return tuple(
             RouteInherited(client=effect.client, generation=generation)
@@ -380,8 +381,23 @@ class ClientInstaller:
         outdated = {
             effect.client: effect.state for effect in batch if self.is_outdated(effect.client, effect.state)
         }
-        self._report_routes(await self._backends.route(outdated, moved=True))
+        await self._route_served(outdated, moved=True)
         return ()
+
+    async def _route_served(self, states: States, *, moved: bool) -> None:
+        """Route the IKE daemon's clients. A refusal is not reported if the route's SAs are gone.
+
+        A state may list such SAs: a rekeyed CHILD_SA outlives its outbound SA by some seconds.
+        """
+        refused = await self._backends.route(states, moved=moved)
+        ids = [sa_id for client in refused for sa_id in sa_ids(states[client])]
+        with suppress(KernelError):
+            present = (await self._backends.kernel_sas_of(ids) if ids else {}).keys()
+            for client in tuple(refused):
+                routes = client_routes(states[client])
+                if any(route.carriers and present.isdisjoint(route.carriers) for route in routes):
+                    del refused[client]
+        self._report_routes(refused)
 
     def _report_routes(self, refused: Reasons) -> None:
         for client, reason in refused.items():

@@ -407,6 +407,20 @@ async def test_route_keeps_its_generation_if_the_record_was_lost_in_a_restart() 
     assert list(bench.sad.route_generations().values()) == [generation]
 
 
+@pytest.mark.parametrize("has_sas", [True, False])
+async def test_refused_route_is_reported_only_while_its_sas_exist(*, has_sas: bool) -> None:
+    bench = Bench()
+    client, state = make_client(1)
+    await _move(bench, client, state)
+    if not has_sas:
+        await bench.kernel.delete_sas([bench.outbound(state).id])
+    bench.sad.refuse_next(Operation.ADD_ROUTES, errno.ENODEV)
+
+    await bench.installer.route([_route(client, state)])
+
+    assert [report.event for report in bench.reports] == ["route-refused"] * has_sas
+
+
 async def test_client_is_routed_anew_when_its_sas_are_replaced() -> None:
     bench = Bench()
     client, state = make_client(1)
