@@ -112,7 +112,7 @@ STAND_INS = (
         ike="aes256-aes192-aes128-sha512-sha384-sha256-sha1-prfsha1-modp2048-modp1024",
         esp="aes256-aes192-aes128-sha512-sha384-sha256-sha1",
         authentication=Authentication.EAP_MSCHAPV2,
-        has_mobike=False,
+        has_mobike=True,
         keep_alive_s=10,
     ),
 )

@@ -114,6 +114,7 @@ class Installs(FailoverComponent):
             message_ids=message_ids,
             further_addresses=addresses.besides(local.address, record),
             is_at_local=addresses.is_unmoved(record, local.address),
+            is_service_address=addresses.is_service_address(local.address),
             earlier=case.attempt.redirect,
             paths=addresses.paths_from(local.address),
             is_old=record.is_brought or is_in_doubt,

@@ -67,6 +67,7 @@ class LateRekeys(FailoverComponent):
                     entropy=self._entropy,
                     message_ids=message_ids_for(record, is_living=False),
                     is_at_local=True,
+                    is_service_address=True,
                     paths=self._advertised_addresses.paths_from(local.address),
                 )
             except CallerError as error:

@@ -14,6 +14,10 @@ A response does not always mean that the client has moved. It may refuse, with U
 another error. A client without MOBIKE answers, but keeps sending ESP to its old gateway. It is recognised by
 the absence of NAT detection payloads, which a client that moves always returns (RFC 4555 section 3.5).
 
+A client that stays at its service address only has to show that it hears us. RFC 4555 reserves the update for
+the initiator, so such a client gets only what a responder may send: the address list and COOKIE2. Any error
+that leaves the IKE_SA intact then confirms too, such as Android's TEMPORARY_FAILURE while it is roaming.
+
 With a window size of one (RFC 7296 section 2.3), the client expects one of a few message IDs:
 
 - n, the next ID according to the record;
@@ -44,7 +48,7 @@ from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import Message, open_message, seal_message
-from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, nat_detection
+from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, is_encapsulated, nat_detection
 from gossipsa.ikev2.notify import (
     Notify,
     additional_address,
@@ -64,6 +68,17 @@ _ASKED_SINCE = 7
 STAYS = "the client answered, but did not switch to the new address"
 _NATT_PORT = 4500
 _IKE_PORT = 500
+_ORIGINAL_INITIATOR = 1 << 6
+"""In `IkeSa.conditions`: the gateway initiated the connection. Unlike `we_initiated`, it survives rekeys."""
+_FATAL_ERRORS = frozenset(
+    {
+        NotifyType.UNSUPPORTED_CRITICAL_PAYLOAD,
+        NotifyType.INVALID_IKE_SPI,
+        NotifyType.INVALID_SYNTAX,
+        NotifyType.AUTHENTICATION_FAILED,
+    }
+)
+"""After these, the client may no longer have the IKE_SA (RFC 7296 section 2.21)."""
 
 
 def local_endpoint(remote: Endpoint, address: IpAddress, *, ike_port: int) -> Endpoint:
@@ -111,6 +126,8 @@ class Redirect:
         is_old: the message ID is uncertain, as in a ticket that may be a minute old. Other IDs are then tried
             from the second transmission on.
         lost_max: how many requests before the first of `message_ids` the client may have missed.
+        is_service_address: `local` is a service address.
+        may_have_left: the client may have followed another gateway's redirect away from `local`.
 
     Raises:
         CallerError: keys cannot be derived from the record.
@@ -130,6 +147,8 @@ class Redirect:
         paths: PathProber | None = None,
         is_old: bool = False,
         lost_max: int = 1,
+        is_service_address: bool = False,
+        may_have_left: bool = False,
     ) -> None:
         ike_sa = state.ike_sa
         self._ike_sa = ike_sa
@@ -160,6 +179,15 @@ class Redirect:
         # even if no address changes.
         stays = is_at_local and any(map(is_of_mobile_node, state.children))
         self._move = () if stays else (update_sa_addresses(),)
+        self._keeps_address = is_at_local and is_service_address
+        # The address list alone brings back a strongSwan initiator that has left. A responder needs the
+        # update, and so does Libreswan, which follows redirects only without NAT.
+        may_have_left = may_have_left or (again is not None and again.local != local)
+        self._updates = (
+            not self._keeps_address
+            or bool(ike_sa.conditions & _ORIGINAL_INITIATOR)
+            or (may_have_left and not is_encapsulated(ike_sa))
+        )
         self._paths = paths
         self._tests = 0
         self._cookie = entropy(COOKIE_BYTES)
@@ -279,7 +307,7 @@ class Redirect:
             self._plain_answer = message.message_id
             self._expect(message.message_id + 1)
             return False
-        self.refusal = _error_in(message)
+        self.refusal = _error_in(message, only_fatal=self._keeps_address)
         if self.refusal is None and not (self._is_at_local or _has_nat_detection(message)):
             self.refusal = STAYS
         if self.refusal is not None:
@@ -303,7 +331,9 @@ class Redirect:
     def _request(self, message_id: int) -> bytes:
         """The request with this message ID, byte-identical (RFC 7296 section 2.1) unless the client moves."""
         requests = self._requests.setdefault(message_id, {})
-        nat = nat_detection(self._ike_sa, source=self.local, destination=self.remote)
+        # A request that an earlier exchange has sent keeps its form.
+        updates = () not in requests if requests else self._updates
+        nat = nat_detection(self._ike_sa, source=self.local, destination=self.remote) if updates else ()
         if nat not in requests:
             message = Message(
                 spi_i=self._ike_sa.spis.initiator,
@@ -313,7 +343,7 @@ class Redirect:
                 is_response=False,
                 message_id=message_id,
                 payloads=(
-                    *self._move,
+                    *(self._move if updates else ()),
                     *self._addresses,
                     *nat,
                     cookie2(self._cookie),
@@ -342,9 +372,11 @@ def _has_nat_detection(answer: Message) -> bool:
     )
 
 
-def _error_in(answer: Message) -> str | None:
+def _error_in(answer: Message, *, only_fatal: bool) -> str | None:
     """The name of the first error notification in the response, if any."""
     for payload in answer.payloads:
-        if isinstance(payload, Notify) and payload.is_error:
+        if isinstance(payload, Notify) and (
+            payload.type in _FATAL_ERRORS if only_fatal else payload.is_error
+        ):
             return describe(NotifyType, payload.type)
     return None

@@ -190,6 +190,8 @@ class UsedMessageIds(FailoverComponent):
                 message_ids=message_ids,
                 further_addresses=self._advertised_addresses.besides(local.address, record),
                 is_at_local=True,
+                is_service_address=self._advertised_addresses.is_service_address(local.address),
+                may_have_left=was_called,
                 earlier=earlier,
                 paths=self._advertised_addresses.paths_from(local.address) if was_called else None,
                 lost_max=_lost_max(case),

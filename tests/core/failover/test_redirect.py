@@ -296,6 +296,69 @@ def test_client_that_does_not_move_stays_where_it_is(state: ClientState) -> None
     assert converse(here, StayingClient(state, expects=3)) == 3
 
 
+def at_service_address(
+    state: ClientState, *, may_have_left: bool = False, earlier: Redirect | None = None
+) -> Redirect:
+    return Redirect(
+        state,
+        local=TAKER,
+        settings=SETTINGS,
+        entropy=Random(2).randbytes,
+        is_at_local=True,
+        is_service_address=True,
+        may_have_left=may_have_left,
+        earlier=earlier,
+    )
+
+
+@pytest.mark.parametrize(
+    ("conditions", "may_have_left", "updates"),
+    [
+        pytest.param(0, False, False, id="takeover"),
+        pytest.param(0x4, True, False, id="reclaim behind NAT"),
+        pytest.param(0, True, True, id="reclaim without NAT"),
+        pytest.param(0x40, False, True, id="gateway is the initiator"),
+    ],
+)
+def test_client_of_a_service_address_gets_an_update_only_if_it_may_need_one(
+    state: ClientState, conditions: int, *, may_have_left: bool, updates: bool
+) -> None:
+    ike_sa = msgspec.structs.replace(state.ike_sa, conditions=conditions)
+    redirect = at_service_address(
+        msgspec.structs.replace(state, ike_sas=(ike_sa,)), may_have_left=may_have_left
+    )
+    request = open_message(sendings(redirect)[0], ike_keys_of(ike_sa))
+    assert {payload.type for payload in request.payloads} == {
+        NotifyType.NO_ADDITIONAL_ADDRESSES,
+        NotifyType.COOKIE2,
+        *((NotifyType.UPDATE_SA_ADDRESSES, *NAT_DETECTION_TYPES) if updates else ()),
+    }
+
+
+def test_reclaim_repeats_an_outstanding_request_unchanged(state: ClientState) -> None:
+    earlier = at_service_address(state)
+    first = sendings(earlier)[0]
+    assert sendings(at_service_address(state, may_have_left=True, earlier=earlier))[0] == first
+
+
+@pytest.mark.parametrize(
+    ("error", "confirmed"),
+    [
+        (NotifyType.TEMPORARY_FAILURE, 4),
+        (NotifyType.UNACCEPTABLE_ADDRESSES, 4),
+        (NotifyType.INVALID_SYNTAX, None),
+    ],
+)
+def test_fresh_error_confirms_a_service_address_unless_it_is_fatal(
+    state: ClientState, error: NotifyType, confirmed: int | None
+) -> None:
+    class FailingClient(Client):
+        def answer(self, request: Message) -> bytes:
+            return super().answer(msgspec.structs.replace(request, payloads=()), Notify(type=error))
+
+    assert converse(at_service_address(state), FailingClient(state, expects=3)) == confirmed
+
+
 @pytest.mark.parametrize("echoes", [True, False])
 def test_error_is_a_refusal(state: ClientState, redirect: Redirect, *, echoes: bool) -> None:
     """RFC 4555 section 3.5: UNACCEPTABLE_ADDRESSES comes with the cookie or without it."""
