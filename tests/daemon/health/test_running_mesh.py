@@ -20,11 +20,14 @@ from gossipsa.daemon.state_files import read_gateways
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.key_files import trust_list_text
-from gossipsa.status import GatewayStatus
+from gossipsa.status import AddressStatus, GatewayStatus
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment_key import make_enrolment_key
 from tests.authorities import AUTHORITY, DAY_S, TRUST
+from tests.backends.strongswan.real_charon import GATEWAY_ADDRESS, needs_charon
+from tests.backends.strongswan.test_real_charon import gateway as gateway  # noqa: PLC0414
+from tests.backends.strongswan.test_real_charon import namespace as namespace  # noqa: PLC0414
 from tests.daemon.test_enrolled_mesh import install, mesh, sees
 from tests.daemon.test_three_gateways import CLIENTS, _power_up, running_mesh, until
 
@@ -156,3 +159,24 @@ async def test_ikev1_peer_is_counted_as_unprotected(tmp_path, monkeypatch):
         assert (await owner.ask({"op": "rehearse"}))["left"] == {"ikev1": 1}
         found = await owner.ask({"op": "explain", "about": "branch"})
         assert [len(each["clients"]) for each in found["answers"].values()] == [1, 1, 1]
+
+
+@pytest.mark.slow
+@needs_charon
+async def test_address_without_a_live_holder_is_critical_once_it_is_silent(gateway, tmp_path, monkeypatch):
+    files = mesh(tmp_path, 2)
+    for each in files:
+        install(each)
+        text = each.configuration.read_text()
+        each.configuration.write_text(text.replace("[ike]", "[ike]\nprobe_port = 500"))
+    # The in-memory kernel has no service addresses.
+    known = AddressStatus(address=GATEWAY_ADDRESS, holder="absent")
+    monkeypatch.setattr(Inspection, "addresses_without_live_holder", lambda _: [ip_address(known.address)])
+    monkeypatch.setattr(Inspection, "_addresses", lambda *_: (known,))
+    await gateway.start()
+    async with trio.open_nursery() as nursery:
+        standby, _ = await started(files, nursery)
+        await until(partial(says, standby, "Healthy: 2 of 2"))
+        await gateway.kill()
+        await until(partial(says, standby, "Critical: service address down"))
+        nursery.cancel_scope.cancel()
