@@ -70,7 +70,21 @@ DEFERRED_IMPORT = Model(
     ),
     is_small=True,
 )
-MODELS = (TAKEOVER, ADDRESSES, TICKETS, DEFERRED_IMPORT)
+SHARED_LANES = Model(
+    path=Path(__file__).with_name("shared_lanes.pml"),
+    rules=(
+        "REMOVAL",
+        "NUMBERING",
+        "BOOTS",
+        "FLOOR",
+        "INHERITED_FLOOR",
+        "GRANT_FLOOR",
+        "RESERVING",
+        "SETTING_ASIDE",
+        "SEPARATION",
+    ),
+)
+MODELS = (TAKEOVER, SHARED_LANES, ADDRESSES, TICKETS, DEFERRED_IMPORT)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)

@@ -83,6 +83,8 @@ class ClusterSettings:
     """If above 1, groups of this many clients are one site, with one identity and several IKE_SAs."""
     quirks: tuple[tuple[str, Quirk], ...] = ()
     """Pairs of a client's name and one of its quirks."""
+    shares_lanes: bool = True
+    """False makes the gateways treat lanes as releases without rule R11 do."""
     rekey_interval_ns: int | None = None
     """The interval between a client's rekeys, every third of which is of the IKE_SA; None for never."""
     connect_after_ns: int = 300 * MILLISECOND_NS
@@ -437,6 +439,7 @@ class Cluster:
             replication=self.settings.replication,
             takeover=self.settings.takeover,
             addresses=self.address_settings(host),
+            shares_lanes=self.settings.shares_lanes,
         )
         core = self._make_core(
             settings=settings,

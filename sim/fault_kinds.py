@@ -16,6 +16,7 @@ from gossipsa.backends.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster
 from sim.faults import Faults
+from sim.habits import Quirk
 from sim.install.step_faults import PROCEDURES, Interruption
 from sim.network import ALL_TRAFFIC, Traffic, Weather
 from sim.scenarios.scenario import WARM_UP_NS
@@ -86,6 +87,10 @@ def _gateway(random: Random, gateways: Sequence[str], _: Sequence[str]) -> Words
 
 def _client(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
     return (random.choice(clients),)
+
+
+def _quirk(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
+    return (random.choice(clients), random.choice(list(Quirk)).value)
 
 
 def _some(random: Random, names: Sequence[str]) -> list[str]:
@@ -345,6 +350,20 @@ def _positive_argument(schedule: Schedule, kind: str, unit: str) -> int:
     return int(text or 0)
 
 
+def shares_lanes(schedule: Schedule) -> bool:
+    """Return whether the schedule has a `share` entry, which enables rule R11."""
+    return any(fault.kind == "share" for fault in schedule.faults)
+
+
+def quirks_of(schedule: Schedule) -> tuple[tuple[str, Quirk], ...]:
+    """Return the client and the quirk of each `quirk` entry. Raises ScheduleError."""
+    entries = [fault.arguments for fault in schedule.faults if fault.kind == "quirk"]
+    try:
+        return tuple((client, Quirk(quirk)) for client, quirk in entries)
+    except ValueError:
+        raise ScheduleError(f"quirk takes a client and one of {', '.join(Quirk)}") from None
+
+
 def has_service_addresses(schedule: Schedule) -> bool:
     """Return whether the schedule has a `service` entry, which enables service addresses."""
     return any(fault.kind == "service" for fault in schedule.faults)
@@ -552,6 +571,8 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
         "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
         "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
+        "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
+        "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),
         "flap": FaultKind(weight=0, lasts_ms=(2_000, 9_000), draw=_flapping, inflict=_flap),

@@ -26,7 +26,7 @@ class Quirk(StrEnum):
     BUSY_ROAMING = "busy-roaming"
     """Answers requests with TEMPORARY_FAILURE while its own address update is unanswered, like Android."""
     NO_COOKIE = "no-cookie"
-    """Answers an address update with neither COOKIE2 nor NAT detection, like Android 11."""
+    """Does not echo COOKIE2, like Android 11."""
 
 
 REFUSING_REKEYS = frozenset({Quirk.WINDOWS, Quirk.NO_REKEY})

@@ -409,7 +409,8 @@ class IkeSession:
             answer += nat_detection_between(ike_sa.spis, source=ike_sa.local, destination=source)
         for payload in message.payloads:
             if isinstance(payload, Notify) and payload.type == NotifyType.COOKIE2:
-                answer.append(payload)
+                if Quirk.NO_COOKIE not in self.quirks:
+                    answer.append(payload)
             elif isinstance(payload, Notify) and payload.type in _MOVING:
                 if source != self.state.ike_sa.remote:
                     self._owner.session_moved(self, source)
@@ -422,8 +423,6 @@ class IkeSession:
                     if removed is not None:
                         own_spi = removed.inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")
                         answer.append(Delete(protocol=ProtocolId.ESP, spis=(own_spi,)))
-        if Quirk.NO_COOKIE in self.quirks:
-            return tuple(payload for payload in answer if not isinstance(payload, Notify))
         return tuple(answer)
 
     def _answer_child(self, message: Message) -> tuple[Payload, ...]:

@@ -25,7 +25,9 @@ from sim.fault_kinds import (
     has_tracking,
     import_delay_max_ns,
     inflict,
+    quirks_of,
     returns_after_ns,
+    shares_lanes,
 )
 from sim.random_streams import RandomStreams
 from sim.scenarios.scenario import Outcome, Scenario, Stage, run
@@ -61,6 +63,8 @@ _PACED_RETURN_NS = 200 * MILLISECOND_NS
 """Schedules without `defer` slow failback down, so that both paces are simulated."""
 _WITH_DEFERRAL = 0.6
 """The share of seeds in which takeovers bypass the IKE daemon, as they do for all but the first clients."""
+_WITH_QUIRK = 0.5
+"""The chance of a first client quirk, and of each further one."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
 _WORST = (
     "rekey",
@@ -97,6 +101,10 @@ def draw_schedule(seed: int) -> Schedule:
     deferral = RandomStreams(seed).stream("deferral")
     if deferral.random() < _WITH_DEFERRAL:
         faults += draw_deferral(deferral, FAULTS_MS // 2)
+    faults.append(Fault(0, "share"))
+    quirks = RandomStreams(seed).stream("quirks")
+    while quirks.random() < _WITH_QUIRK:
+        faults.append(draw_fault(quirks, "quirk", 0, names, peers))
     return Schedule(gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 
 
@@ -121,6 +129,8 @@ def run_schedule(
         clients=schedule.clients,
         takeover=takeover,
         connections_a_peer=2 if has_sites else 1,
+        quirks=quirks_of(schedule),
+        shares_lanes=shares_lanes(schedule),
     )
     if has_service_addresses(schedule):
         planted = {"make_cluster": ServiceCluster, **planted}

@@ -140,6 +140,9 @@ class IkeDaemon(Protocol):
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
         """Request a rekey of one CHILD_SA. Raises IkeDaemonError."""
 
+    async def delete_child(self, client: ClientId, child: ChildSa) -> None:
+        """Request the deletion of one CHILD_SA, with a DELETE to the client. Raises IkeDaemonError."""
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Request a rekey of each CHILD_SA that the daemon has not reported. Raises IkeDaemonError."""
 

@@ -153,6 +153,7 @@ class Clients:
         """End this gateway's takeovers and begin no more reclaims, because it is about to leave the mesh."""
         self._parts.coordinator.leave(now_ns=now_ns)
         self._parts.reclaim.leave()
+        self._parts.lane_sharing.leave()
 
     def drop_kept(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""

@@ -21,6 +21,10 @@ _NO_COPY = f"{NO_COPY}: no live standby has the client's latest state"
 _NOT_CHECKED = IneligibleReason.NOT_CHECKED.because(
     "the standby has not checked whether it could take the client over; its charon may be down or starting"
 )
+_NO_LANE = IneligibleReason.NO_LANE.because(
+    "the standby has no sequence numbers for the client's key, so a move would interrupt the client until "
+    "its CHILD_SA is replaced; wait for its next rekey, or reconnect it"
+)
 
 
 class FailoverPlan:
@@ -64,6 +68,8 @@ class FailoverPlan:
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
         if (standby := self.taker(owned)) is not None:
+            if any(holder.gateway == standby and owned.lacks_numbers(holder) for holder in owned.copies):
+                return _NO_LANE
             return self._failed_drill(owned, standby)
         return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
 
@@ -87,6 +93,8 @@ class FailoverPlan:
                 because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
             elif not because and owned.copies[holder].is_unchecked:
                 because = _NOT_CHECKED
+            elif not because and owned.lacks_numbers(holder):
+                because = _NO_LANE
             copies.append(CopyStatus(gateway=holder.gateway, usable=not because, because=because))
         others = (holder for holder in owned.refusals if holder not in owned.record.replicas)
         for holder in others:
@@ -124,6 +132,8 @@ class FailoverPlan:
                 reason = kept.obstacle or ("" if self._is_checked(client) else _NOT_CHECKED)
                 if not reason and self._protection is not None:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
+                if not reason and standby == self._own and self._store.lacks_numbers(client):
+                    reason = _NO_LANE
                 if standby is None:
                     left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:

@@ -30,6 +30,7 @@ def route_message(
         case replication.AcknowledgeRecords():
             for client in parts.replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
                 parts.cases.note_copied(client)
+                parts.lane_sharing.copied(client, sender, now_ns=now_ns)
             parts.flows.records_acknowledged(sender, (version.client for version in message.versions))
         case flows.UpdateFlows() | flows.AcknowledgeFlows():
             parts.flows.hear(sender, message)
@@ -46,6 +47,8 @@ def route_message(
             parts.outbox.send(sender.gateway, replication.AcknowledgeVerdicts(number=number))
         case replication.AcknowledgeVerdicts(number=number):
             parts.eligibility.hear_acknowledgement(sender, number, now_ns=now_ns)
+        case replication.ShareLanes():
+            parts.lane_sharing.hear(sender, message, now_ns=now_ns)
         case replication.DropRecords():
             parts.kept_records.hear_drop(sender, message, now_ns=now_ns)
         case (

@@ -51,6 +51,9 @@ def schedule_parts(p: Parts) -> Scheduler:
             {Membership.RESTARTED: lambda m: p.replicator.gateway_restarted(m.name, m.instance.boot)},
         ),
         Entry(p.store, {Step.EVERY_SECOND: lambda now_ns: _drop_decoded_copies(p)}),
+        Entry(
+            p.lane_sharing, {Step.SEND: p.lane_sharing.finish, Step.EVERY_SECOND: p.lane_sharing.ask_again}
+        ),
         # Takeovers.
         Entry(p.cases.deadlines, {Step.TIMER: p.cases.deadlines.tick}),
         Entry(

@@ -10,6 +10,7 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover.activation_retries import ActivationRetries
 from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
@@ -156,6 +157,7 @@ class Parts:
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
         self.ceilings = RaisedCeilings(shared)
+        self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
         removals = self.removals = Removals(shared)
         conflicts = Conflicts(shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals)
         connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)

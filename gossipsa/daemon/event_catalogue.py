@@ -803,7 +803,8 @@ _SEQUENCE_NUMBERS = (
         "rekey-overdue",
         "warning",
         "still uses its keys from before the takeover",
-        "A client still uses its old keys a minute or more after gossipsa asked for a rekey.",
+        "A client still uses its old keys a minute after gossipsa asked for a rekey. If those keys have no "
+        "sequence numbers left, this is reported after 45 s, and their CHILD_SAs are deleted.",
         action="If charon logs `CHILD_SA rekeying failed`, the client refuses the rekey, usually because "
         "`esp_proposals` has a key exchange that it does not accept.",
     ),
@@ -819,7 +820,8 @@ _SEQUENCE_NUMBERS = (
         "warning",
         "has no sequence numbers reserved here, and must be rekeyed first",
         "This gateway has no lane (reserved range of ESP sequence numbers) for one of a client's keys. It "
-        "sends nothing under that key, and rekeys the client.",
+        "sends nothing under that key, and rekeys the client. For Windows behind a NAT, it deletes the "
+        "CHILD_SA instead, so that the client creates a new one.",
         action="Nothing, unless `rekey-overdue` follows.",
     ),
     EventKind(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import is_owned
 from sim.cluster import Cluster
+from sim.habits import REFUSING_REKEYS
 from sim.observations import ClientConnected, ClientMoved, Observation
 
 
@@ -12,6 +13,7 @@ class KeysAreReplaced(Checker):
     """In the end, no client that was taken over uses a key that its former gateway had.
 
     A client that is back at its home gateway may keep its keys, since no other gateway may have used them.
+    So may a client that refuses rekeys.
     """
 
     observes = (ClientConnected, ClientMoved)
@@ -38,6 +40,7 @@ class KeysAreReplaced(Checker):
                 children
                 and children[-1].outbound_spi == outbound_spi
                 and not client.is_dismissed
+                and not client.session.quirks & REFUSING_REKEYS
                 # No rekey is possible until the client retransmits, and charon backs off exponentially.
                 and not client.session.is_stuck
                 and own.name == move.destination != self.cluster.started_at[name]

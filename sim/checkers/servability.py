@@ -5,6 +5,7 @@ from __future__ import annotations
 from gossipsa.status import ClientStatus
 from sim.client import Client
 from sim.cluster import Cluster
+from sim.habits import REFUSING_REKEYS
 from sim.host import Host
 
 
@@ -56,11 +57,13 @@ def can_be_owned(cluster: Cluster, client: Client, holders: dict[str, ClientStat
     RecordsSurvive checks that no record was lost needlessly.
 
     Rebuilding a record takes a rekey, which the client refuses while a request of its own is unanswered.
+    Some clients always refuse it.
     """
     ike_daemon = cluster.gateway_of(client).ike_daemon
     return bool(holders) or (
         ike_daemon is not None
         and not client.session.is_stuck
+        and not client.session.quirks & REFUSING_REKEYS
         and ike_daemon.find_by_ike_sas(client.session.state) is not None
     )
 

@@ -137,6 +137,9 @@ class SimulatedIkeAdapter:
     async def rekey_child(self, client: ClientId, child: ChildSa) -> None:
         (await self._for_rekey(client)).session.rekey_child(child.outbound_spi)
 
+    async def delete_child(self, client: ClientId, child: ChildSa) -> None:
+        (await self._for_rekey(client)).session.delete_child(child.outbound_spi)
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         (await self._for_rekey(client)).rekey_untold()
 

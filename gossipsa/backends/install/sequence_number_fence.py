@@ -144,14 +144,17 @@ class SequenceNumberFence:
             for child in effect.state.children
             if child.outbound_spi == effect.outbound_spi
         }
-        untold: Iterable[ClientId] = wanted
+        deleted = {effect.client: None for effect in batch if effect.by_deletion and effect.client in wanted}
+        rekeyed = without(wanted, deleted)
+        untold: Iterable[ClientId] = rekeyed
         if self._backends.ike.heeds_expiry:
-            ids = {client: [inbound_id(state, child)] for client, (state, child) in wanted.items()}
+            ids = {client: [inbound_id(state, child)] for client, (state, child) in rekeyed.items()}
             untold = await self._backends.for_clients(self._backends.kernel.expire_softly, ids)
-        for client in untold:
+        ike = self._backends.ike
+        for client in (*deleted, *untold):
             _, child = wanted[client]
             try:
-                await self._backends.ike.rekey_child(client, child)
+                await (ike.delete_child if client in deleted else ike.rekey_child)(client, child)
             except GossipsaError as error:
                 self._report(Report(event="rekey-refused", client=client, detail=str(error)))
         return ()

@@ -151,6 +151,11 @@ class DirectInstall:
         await trio.lowlevel.checkpoint()
         raise IkeDaemonError(f"cannot rekey {child.name} of client {client.hex()}: there is no IKE daemon")
 
+    async def delete_child(self, client: ClientId, child: ChildSa) -> None:
+        """Always raises IkeDaemonError: without IKE the client cannot be notified."""
+        await trio.lowlevel.checkpoint()
+        raise IkeDaemonError(f"cannot delete {child.name} of client {client.hex()}: there is no IKE daemon")
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Do nothing: without an IKE daemon there are no unknown CHILD_SAs."""
         await trio.lowlevel.checkpoint()

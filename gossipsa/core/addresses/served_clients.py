@@ -102,6 +102,9 @@ class AddressClients:
     def _count_served(self, address: IpAddress) -> AddressClientCount:
         served = tuple(self._copies.owned_at(address))
         standbys = [
-            each.gateway for owned in served for each in owned.copies if owned.could_be_taken_by(each)
+            each.gateway
+            for owned in served
+            for each in owned.copies
+            if owned.could_be_taken_by(each) and not owned.lacks_numbers(each)
         ]
         return AddressClientCount(len(served), Counter(standbys))

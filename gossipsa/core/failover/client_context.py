@@ -177,6 +177,14 @@ class Attempt(msgspec.Struct, eq=False):
     def forget_rival(self) -> None:
         self.rival = None
 
+    @property
+    def is_owner_aware(self) -> bool:
+        """True if the owner offered the client, or released it with its service address.
+
+        That owner need not be told to reclaim its clients if we restart. Each reclaim skips sequence numbers.
+        """
+        return self.consented or (self.released and self.with_address is not None)
+
     def owner_released(self) -> None:
         self.released = True
 

@@ -105,7 +105,7 @@ class EarlyForwarding(FailoverComponent):
         attempt, state = context.attempt, context.installed.provisional
         assert attempt.record is not None
         assert state is not None
-        if attempt.owner != self._me.gateway:
+        if not attempt.is_owner_aware and attempt.owner != self._me.gateway:
             self._before_sending(GatewayInstance(attempt.owner, attempt.base.boot))
         attempt.begin_forwarding()
         self._outbox.do(

@@ -6,7 +6,7 @@ replica. Both can therefore have the SAs at once without reusing a number, whene
 failed switchover needs no rollback.
 
 As in every takeover, the client's answer is the commit point. When the owner learns of it, it gives up
-ownership and burns its lanes, unless it created the key and never used one of them. Its SAs keep forwarding
+ownership, and sets its lanes aside for sharing (_lane_sharing.py). Its SAs keep forwarding
 until the target reports that it serves the client, or for a short time without such a report. The owner then
 blocks and deletes the SAs without sending a DELETE. It sends the target the last sequence numbers that its
 kernel received, which close the target's replay windows.

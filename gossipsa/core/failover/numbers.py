@@ -19,6 +19,7 @@ replica.
 A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
 gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
 not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
+Such a key lives on shared lanes (_lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ class TakerNumbers(FailoverComponent):
         return len(attempt.ranges) == len(record.keys)
 
     def spend(self, attempt: Attempt, record: ClientRecord) -> None:
-        """Give up the lanes of the attempt's numbers, because ESP may have used them, and choose others."""
+        """Give up the attempt's numbers, because ESP may have used them, and choose others."""
         for key in record.keys:
             if (numbers := attempt.ranges.get(key.outbound_spi)) is not None:
                 self._ledger.spend((record.client, key.outbound_spi, key.creator), numbers)
@@ -112,8 +113,10 @@ class TakerNumbers(FailoverComponent):
             counters = record.counters_of(key.outbound_spi)
             ceiling = key.ceiling if claims is None else _effective_ceiling(claims, key.outbound_spi)
             above = max(ceiling, counters.sent if counters else 0)
-            book = self._ledger.book((record.client, key.outbound_spi, key.creator))
-            numbers = book.first_range(above)
+            if record.owner == self._me.gateway:
+                # This gateway released the client. A replica may have served it since, without telling us.
+                above += ROUND_PACKETS
+            numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
             if numbers is not None:
                 ranges[key.outbound_spi] = numbers
         return ranges
@@ -131,6 +134,16 @@ def _effective_ceiling(claims: OthersClaims, outbound_spi: int) -> int:
     """Return the highest number that may have been sent, disregarding claims that have ended."""
     claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in claims.open.values())
     return max(claims.known.get(outbound_spi, 0), *claimed, 0)
+
+
+def _replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
+    """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
+    return RekeyChild(
+        client=record.client,
+        state=record.state,
+        outbound_spi=outbound_spi,
+        by_deletion=refuses_child_rekeys(record.state.ike_sa),
+    )
 
 
 _RAISE_WAIT_NS = 1_000_000_000
@@ -155,7 +168,8 @@ class RaisedCeilings(FailoverComponent):
             return
         record = context.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
-        self._outbox.do(RekeyChild(client=record.client, state=record.state, outbound_spi=event.outbound_spi))
+        if event.hard or not refuses_child_rekeys(record.state.ike_sa):
+            self._outbox.do(_replacement(record, event.outbound_spi))
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
@@ -168,9 +182,7 @@ class RaisedCeilings(FailoverComponent):
             # mark: lane-exhausted-on-return
             if not self._go_above(case, key.outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._outbox.do(
-                    RekeyChild(client=record.client, state=record.state, outbound_spi=key.outbound_spi)
-                )
+                self._outbox.do(_replacement(record, key.outbound_spi))
 
     def use_known(self, case: ClientContext, now_ns: int) -> None:
         """Give the kernel the new ranges once all replicas have acknowledged them or timed out (rule J2)."""
@@ -196,8 +208,7 @@ class RaisedCeilings(FailoverComponent):
         if outbound_spi in raising:
             return True
         key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
-        book = self._ledger.book((record.client, key.outbound_spi, key.creator))
-        numbers = book.first_range(above)
+        numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
         if numbers is None:
             self._outbox.report("no-lane", client=record.client)
             return False
@@ -270,9 +281,7 @@ class PacedRekeys(FailoverComponent):
         """
         case.installed.count_rekey_requests({})
         for outbound_spi in sorted(case.installed.unusable):
-            self._outbox.do(
-                RekeyChild(client=case.client, state=case.record.state, outbound_spi=outbound_spi)
-            )
+            self._outbox.do(_replacement(case.record, outbound_spi))
         if self._replicator.keys_to_replace(case.record):
             self.schedule(case.client, now_ns=now_ns)
 

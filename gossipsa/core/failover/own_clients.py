@@ -201,7 +201,10 @@ def _has_replaced(unusable: frozenset[int], state: ClientState) -> bool:
     """True if every CHILD_SA with one of these outbound SPIs is gone, or has a successor.
 
     A CHILD_SA that the client deleted before the takeover is never rekeyed, so being gone must count too.
+    But a virtual IP without any CHILD_SA has no IPsec policy, so it stays blocked until there is a new one.
     """
+    if not state.children and state.ike_sa.virtual_addresses:
+        return False
     replaced = {
         (child.local_selectors, child.remote_selectors)
         for child in state.children

@@ -103,7 +103,7 @@ class Takeovers(FailoverComponent):
 
         The replicas may die before one of them has taken the client over, and its address may come back. The
         copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
-        turn comes. The copy has no lanes, so a takeover from it rekeys the CHILD_SAs before any ESP is sent.
+        turn comes. A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
 
         A stranded client is taken over at once.
         """
@@ -291,7 +291,7 @@ class Takeovers(FailoverComponent):
         attempt = context.attempt
         attempt.redirect_began(now_ns)
         self._slots.redirected(context, now_ns)
-        if not attempt.consented and attempt.owner != self._me.gateway:
+        if not attempt.is_owner_aware and attempt.owner != self._me.gateway:
             self._before_redirect(GatewayInstance(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=context.client, gateway=attempt.owner)
         self._send_redirect(context, now_ns)

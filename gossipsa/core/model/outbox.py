@@ -22,6 +22,7 @@ StateMessage = (
     | replication.AcknowledgeCounters
     | replication.TellVerdicts
     | replication.AcknowledgeVerdicts
+    | replication.ShareLanes
     | replication.RecallRecords
     | replication.ReturnRecords
     | replication.ReleaseRecords

@@ -10,7 +10,7 @@ from msgspec import Meta
 from gossipsa.core.model.ineligible_reasons import REASON_CHARACTERS_MAX
 from gossipsa.core.model.record import REPLICAS_MAX, ClientRecord, Sequence
 from gossipsa.core.model.shards import SHARD_COUNT
-from gossipsa.identifiers import U32, U64, Epoch, GatewayInstance, SentClient
+from gossipsa.identifiers import U32, U64, Epoch, GatewayInstance, SentBoot, SentClient
 from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId, SaCounters
 from gossipsa.wire.codec import Value
 
@@ -59,6 +59,34 @@ class PutRecords(Value, frozen=True, tag=2):
     """Owner to replica: store these records."""
 
     copies: Annotated[tuple[RecordCopy, ...], ListLength]
+
+
+class LaneShare(Value, frozen=True):
+    """Lanes of one key that pass to the receiving instance, and those that the sender still holds."""
+
+    client: SentClient
+    outbound_spi: U32
+    creator: GatewayInstance
+    """As in `KeyNumbers`."""
+    given: U64
+    """Bit i stands for lane i. May be 0."""
+    kept: U64
+    floor: U64
+    """The given lanes may be used only above this number."""
+    wants_answer: bool
+    """Set by the owner. The replica answers with a share of its own."""
+
+
+class ShareLanes(Value, frozen=True, tag=100):
+    """Passes lanes between two instances, in either direction. It is never retransmitted."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    to: SentBoot
+    """The recipient's instance ID. Any other instance ignores the message."""
+    number: U64
+    """Rises with each such message of the sending instance, from 1. Ignored unless above all earlier ones."""
+    shares: Annotated[tuple[LaneShare, ...], ListLength]
 
 
 class RecordVersion(Value, frozen=True):

@@ -8,13 +8,14 @@ from types import MappingProxyType
 import msgspec
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import Amendment, LaneGrant
 from gossipsa.identifiers import GatewayInstance, GatewayName
-from gossipsa.ipsec.lanes import NumberRange
+from gossipsa.ipsec.lanes import LaneBook, NumberRange
 
 _NONE_IN_USE: Mapping[int, NumberRange] = MappingProxyType({})
 _NO_REFUSALS: Mapping[GatewayInstance, str] = MappingProxyType({})
+_NO_REPORTS: Mapping[int, LaneBook] = MappingProxyType({})
 
 
 class Copy(msgspec.Struct, gc=False):
@@ -28,6 +29,19 @@ class Copy(msgspec.Struct, gc=False):
     """True if the replica had a copy in the previous epoch, and so already has lanes for those keys."""
     is_unchecked: bool = False
     """True while the replica reports that it has not checked whether it could take the client over."""
+    reported: Mapping[int, LaneBook] = _NO_REPORTS
+    """The lanes that the replica last said it holds, by outbound SPI."""
+
+    def forget_reports(self) -> None:
+        self.reported = _NO_REPORTS
+
+    def lacks_numbers(self, key: KeyNumbers) -> bool:
+        """True if the replica could not send under a key, by its own report or else by our grant."""
+        if (book := self.reported.get(key.outbound_spi)) is not None:
+            return book.first_range(key.ceiling) is None
+        return not self.has_lanes and any(
+            grant.outbound_spi == key.outbound_spi and not grant.lanes for grant in self.grants
+        )
 
 
 class OwnedRecord(msgspec.Struct, gc=False):
@@ -71,6 +85,17 @@ class OwnedRecord(msgspec.Struct, gc=False):
         """Return whether a gateway is among `takers`."""
         copy = self.copies.get(holder)
         return copy is not None and copy.acknowledged == self.record.sequence and holder not in self.refusals
+
+    def lacks_numbers(self, holder: GatewayInstance) -> bool:
+        """True if a replica would have to replace a key before it could send to the client."""
+        copy = self.copies.get(holder)
+        return copy is not None and any(map(copy.lacks_numbers, self.record.keys))
+
+    def note_lanes(self, holder: GatewayInstance, outbound_spi: int, book: LaneBook) -> None:
+        """Record a replica's report of its lanes, and forget those about replaced keys."""
+        if (copy := self.copies.get(holder)) is not None:
+            current = {spi: each for spi, each in copy.reported.items() if self.record.ceiling_of(spi)}
+            copy.reported = {**current, outbound_spi: book}
 
     def usable_copies(self) -> int:
         """Return the number of `takers`."""

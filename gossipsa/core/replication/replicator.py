@@ -379,9 +379,8 @@ class Replicator:
     ) -> ClientRecord | None:
         """Stop owning a client, and have the replicas drop their copies of our epoch.
 
-        Our lanes are burnt, with one exception. A key's creator that never left its own range has used no
-        lanes, and the new owner cannot grant it any. It keeps them, so that it can take the client back
-        before a rekey.
+        If the client lives on, our lanes are set aside for sharing. A key's creator that never left its own
+        range has used none, so it may still grant them if it takes the client back.
 
         We send the drops because the new owner does not know replicas chosen after the version that it took.
 
@@ -394,11 +393,16 @@ class Replicator:
             return None
         self._changed.setdefault(client, owned.record)
         self.index.replace(client, owned.record.state, None)
+        heirs = tuple(holder.gateway for holder in owned.record.replicas)
+        if successor is not None:
+            heirs = (successor, *heirs)
         for key in owned.record.keys:
             key_id = (client, key.outbound_spi, key.creator)
             if successor is not None and key.creator == self._me and key.ceiling <= CREATOR_CEILING:
                 # mark: creator-keeps-unused-lanes
-                self._ledger.keep_unused(key_id)
+                self._ledger.keep_unused(key_id, heirs)
+            elif successor is not None or is_released:
+                self._ledger.set_aside(key_id, heirs)
             else:
                 self._ledger.burn(key_id)
         self._in_shard[owned.shard].pop(client, None)
@@ -811,6 +815,7 @@ class Replicator:
                 known = self._departed.get(holder, {}).pop(owned.record.client, None)
                 owned.copies[holder] = known or Copy()
                 if known is not None:
+                    known.forget_reports()
                     self._delivery(holder).counters.add(owned.record.client)
             self._drops.cancel(holder.gateway, owned.record.client)
         replicas = wanted + tuple(holder for holder in owned.copies if holder not in wanted)
@@ -877,7 +882,7 @@ class Replicator:
                 out.append((holder.gateway, AmendRecords(replicas=replicas, amendments=these)))
 
     def _forget_departed(self, gateway: GatewayName, versions: Iterable[RecordVersion]) -> None:
-        """Forget a departed replica's copies once it is told to drop them, because that burns its lanes."""
+        """Forget a departed replica's copies once it is told to drop them, because that ends its grants."""
         for holder, departed in self._departed.items():
             if holder.gateway == gateway:
                 for version in versions:

@@ -163,6 +163,13 @@ class RecordStore:
         kept = self.peek(client)
         return kept is not None and bool(kept.obstacle)
 
+    def lacks_numbers(self, client: ClientId) -> bool:
+        """Return True if this gateway would have to replace a key before it could send to the client."""
+        return any(
+            self._ledger.book((client, key.outbound_spi, key.creator)).first_range(key.ceiling) is None
+            for key in self._records[client].keys
+        )
+
     def note_obstacle(self, client: ClientId, obstacle: str) -> None:
         """Set `PackedRecord.obstacle`."""
         kept = self._records[client]
@@ -195,11 +202,11 @@ class RecordStore:
         before = kept.outline() if kept is not None else None
         if kept is not None and before is not None:
             record = self._succeed(record, kept, before.keys)
-        creators = {key.outbound_spi: key.creator for key in record.keys}
+        keys = {key.outbound_spi: key for key in copy.record.keys}
         for grant in copy.grants:
-            if grant.outbound_spi in creators:
+            if (key := keys.get(grant.outbound_spi)) is not None:
                 self._ledger.accept(
-                    (record.client, grant.outbound_spi, creators[grant.outbound_spi]), grant.lanes
+                    (record.client, key.outbound_spi, key.creator), grant.lanes, ceiling=key.ceiling
                 )
         packed = self._packer.pack(record)
         if kept is None or before is None:
@@ -265,15 +272,16 @@ class RecordStore:
         return record
 
     def drop(self, client: ClientId, epoch: Epoch) -> bool:
-        """Remove a record of this or an earlier epoch, and burn its lanes."""
+        """Remove a record of this or an earlier epoch, and set its lanes aside."""
         kept = self._records.get(client)
         if kept is None or kept.epoch > epoch:
             return False
         self._unlink(client)
         if self.on_drop is not None:
             self.on_drop(kept)
+        heirs = (kept.owner, *(holder.gateway for holder in kept.replicas))
         for key in kept.outline().keys:
-            self._ledger.burn((client, key.outbound_spi, key.creator))
+            self._ledger.set_aside((client, key.outbound_spi, key.creator), heirs)
         return True
 
     def update_counters(self, update: CounterUpdate) -> ClientRecord | None:

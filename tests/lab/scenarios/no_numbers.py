@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
+from tests.lab.lost_lanes import lose_lanes
 from tests.lab.watched_clients import WatchedClients
 
 _CLIENTS = 5
@@ -16,7 +17,7 @@ _SETTLE_S = 3.0
 
 
 def no_numbers(results: Path) -> dict[str, Any]:
-    """An owner grants a replica a quarter of its lanes: 16 of 64 at most, then two, then none."""
+    """Every instance that dies takes its lanes with it."""
     with Laboratory(results, clients=_CLIENTS) as lab:
         lab.start_gateways()
         lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
@@ -32,6 +33,7 @@ def no_numbers(results: Path) -> dict[str, Any]:
         moved.append(lab.wait_until_served_by("a", timeout_s=_MOVE_TIMEOUT_S))
         lab.power_on("b", without_power=("c",))
         lab.wait_replicated(copies=1, without=("c",))
+        lose_lanes(lab, owner="a", standby="b", clients=_CLIENTS + len(lab.bystanders))
 
         before = lab.client_statuses()
         last_ns = lab.power_cut("a")
