@@ -109,7 +109,13 @@ class AddressPlaces(AddressComponent):
         return address in self._known
 
     def moves_with_clients(self, address: IpAddress) -> bool:
-        """True if we hold the address and it has a standby, so its clients need no individual switchover."""
+        """True if the address's clients need no individual switchover.
+
+        Either we hold the address and it has a standby, or we are passing it on.
+        """
+        known = self._known.get(address)
+        if known is not None and known.state in (AddressState.LEAVING, AddressState.YIELDED):
+            return known.passed_to is not None
         return self.is_here(address) and bool(self._standbys.order(address))
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:

@@ -51,7 +51,7 @@ class Places(Protocol):
         """True if another live gateway holds the address, or is about to."""
 
     def moves_with_clients(self, address: IpAddress) -> bool:
-        """True if this gateway holds the address and a standby can take it over."""
+        """True if this gateway holds the address and a standby can take it over, or is passing it on."""
 
     def could_be_here(self, address: IpAddress) -> bool:
         """True if this gateway would take over the address and its clients."""

@@ -39,3 +39,18 @@ def test_move_is_unconfirmed_until_the_new_owner_reports_the_client(released):
     assert process.core.unconfirmed_moves == 1
     cluster.run_for(2 * SECOND_NS)
     assert process.core.unconfirmed_moves == 0
+
+
+def test_client_is_not_redirected_while_its_address_leaves_slowly(monkeypatch):
+    """A cloud's API takes longer than the drain's interval."""
+    monkeypatch.setattr("sim.addresses.service_cluster._STEP_MIN_NS", SECOND_NS // 2)
+    monkeypatch.setattr("sim.addresses.service_cluster._STEP_MAX_NS", SECOND_NS)
+    cluster = ServiceCluster(ClusterSettings(gateways=2, clients=1), seed=2)
+    cluster.start()
+    cluster.run_for(8 * SECOND_NS)
+    client = cluster.clients["c1"]
+    address = client.gateway
+    Faults(cluster).drain("g1")
+    cluster.run_for(4 * SECOND_NS)
+    assert client.gateway == address
+    assert cluster.serves(cluster.hosts["g2"], client)
