@@ -7,6 +7,7 @@ from typing import Any
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.gateway_kinds import configure, connection, identity, wait_connected
+from tests.lab.inner_routes import InnerRoutes
 from tests.lab.laboratory import Laboratory
 from tests.lab.strongswan import GATEWAY_ID
 from tests.lab.traffic.plain_ping import PlainPing
@@ -23,13 +24,15 @@ def address_clear_text(results: Path) -> dict[str, Any]:
     """A branch in tunnel mode and GRE in transport mode: a move, a move back and a power cut."""
     with Laboratory(results, clients=0, bystanders=0, kind=ClientKind(service="lan")) as lab:
         _configure(lab)
+        # The server has only a static route to the next hop.
+        lab.inner_routes.close()
+        lab.inner_routes = InnerRoutes(())
         _join_inner_lan()
+        _add_peer_networks()
         lab.start_gateways()
         lab.start_gossipsa(more=f'[addresses.linked]\n"{_SERVICE}" = ["{_NEXT_HOP}"]\n')
         lab.client_host.wait_ready()
         wait_connected(lab, dict.fromkeys(_BEHIND, 1))
-        # Only now, because a new interface sends IPv6 solicitations.
-        _add_peer_networks()
         pings = [
             PlainPing(
                 topology.SERVER, f"{network}.1", output=lab.scratch / name, interval_ms=_PING_INTERVAL_MS
@@ -122,5 +125,6 @@ def _add_peer_networks() -> None:
 
 
 def _add_gre(namespace: str, local: str, remote: str, *commands: str) -> None:
-    add = f"ip link add gre-lab up type gre local {local} remote {remote} ttl 64"
+    # The MTU is too small for IPv6, whose solicitations would precede the SAs.
+    add = f"ip link add gre-lab up mtu 1200 type gre local {local} remote {remote} ttl 64"
     topology.in_namespace(namespace, ["sh", "-ec", "\n".join([add, *commands])])
