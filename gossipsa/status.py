@@ -138,6 +138,13 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     """True if it reports that the link over which its clients arrive is down."""
     has_unserved: bool = False
     """True if it reports clients that it could not take over."""
+    silent: bool = False
+    """True if it has left the mesh and its IKE daemon does not answer either, as after a shutdown."""
+
+    @property
+    def is_expected(self) -> bool:
+        """False if only gossipsa was stopped there. Any other member counts as up or as down."""
+        return self.state != "left" or self.silent
 
 
 class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -91,7 +91,9 @@ groups:
           description: "If only gossipsa has stopped, charon still serves the clients, but they are unprotected. Run `systemctl status gossipsa` there."
 
       - alert: GossipsaGatewayFailed
-        expr: gossipsa_members{state="failed"} > 0
+        expr: >
+          gossipsa_members{state="failed"} > 0
+          or on (instance) gossipsa_health_condition{condition="gateway-down"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -143,6 +143,11 @@ class Inspection:
         """Return the service addresses that neither this gateway nor a live member holds."""
         return self._clients.service_addresses.without_live_holder()
 
+    def left_gateways(self) -> dict[str, tuple[IpAddress, ...]]:
+        """Return the IKE addresses of each gateway that has left the mesh."""
+        left = filter(self._mesh.has_left, self._swim.members)
+        return {name: addresses for name in left if (addresses := self._mesh.ike_addresses(name))}
+
     def list_ikev1_with(self, peers: Callable[[], Sequence[Ikev1Peer]]) -> None:
         """Set the source of the IKE daemon's IKEv1 peers, which are reported as unprotected clients."""
         self._ikev1 = peers

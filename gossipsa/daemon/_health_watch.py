@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 
 import trio
 from msgspec.structs import replace
@@ -15,7 +15,8 @@ from gossipsa.core.model.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon._roster import Roster
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.status import GatewayStatus
+from gossipsa.identifiers import IpAddress
+from gossipsa.status import GatewayStatus, MemberStatus
 
 _INTERVAL_S = 1.0
 _ROSTER_S = 30.0
@@ -28,10 +29,12 @@ _PROBES = 3
 class HealthWatch:
     """Publishes this gateway's faults, keeps the roster, and probes addresses whose holder is not up.
 
-    Such an address may still be served, by a host on which only gossipsa has stopped.
+    Such an address may still be served, by a host on which only gossipsa has stopped. Gateways that have
+    left are probed too, to tell such a host from one that was shut down.
 
     Args:
         prober: used only by this watch, so that its answers do not veto a takeover.
+        has_ike_daemons: False in a mesh without charon, whose gateways never answer probes.
     """
 
     def __init__(
@@ -40,12 +43,15 @@ class HealthWatch:
         *,
         roster: Roster,
         prober: IkeProber,
+        has_ike_daemons: bool,
         is_uplink_down: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
     ) -> None:
         self._inspection = inspection
         self._roster = roster
         self._prober = prober
+        self._has_ike_daemons = has_ike_daemons
+        self._left: dict[str, tuple[IpAddress, ...]] = {}
         self._is_uplink_down = is_uplink_down
         self._tell = tell
         self._began_s = trio.current_time()
@@ -60,13 +66,14 @@ class HealthWatch:
 
     def complete(self, status: GatewayStatus) -> GatewayStatus:
         """Add the observations to the core's status."""
-        self._roster.update(status.members)
+        members = self._with_silence(status.members)
+        self._roster.update(members)
         running_s = trio.current_time() - self._began_s
         names = {member.name for member in status.members}
         is_joining = not names and running_s < _STARTING_S
         return replace(
             status,
-            members=status.members + (() if is_joining else self._roster.missing(names, running_s=running_s)),
+            members=members + (() if is_joining else self._roster.missing(names, running_s=running_s)),
             ike_daemon_down=self._is_ike_daemon_down(),
             uplink_down=self._is_uplink_down(),
             addresses=tuple(
@@ -87,6 +94,20 @@ class HealthWatch:
                     and (address := str(answer.address)) in self._unanswered
                 ):
                     self._unanswered[address], self._answers[address] = 0, True
+
+    def _silent(self) -> set[str]:
+        return {
+            name
+            for name, addresses in self._left.items()
+            if all(self._answers.get(str(each)) is False for each in addresses)
+        }
+
+    def _with_silence(self, members: Iterable[MemberStatus]) -> tuple[MemberStatus, ...]:
+        silent = self._silent()
+        return tuple(
+            replace(each, silent=True) if each.state == "left" and each.name in silent else each
+            for each in members
+        )
 
     def _is_ike_daemon_down(self) -> bool:
         if self._has_ike_daemon is None:
@@ -113,16 +134,18 @@ class HealthWatch:
             told, had_unserved = faults, has_unserved
 
     async def _watch_others(self) -> None:
-        live, roster_s = 0, -math.inf
+        seen, roster_s = None, -math.inf
         while True:
             await trio.sleep(_INTERVAL_S)
             self._probe_addresses()
-            if live != self._inspection.live_count or trio.current_time() - roster_s >= _ROSTER_S:
-                live, roster_s = self._inspection.live_count, trio.current_time()
-                self._roster.update(self._inspection.members(monotonic_ns()))
+            now = (self._inspection.live_count, self._silent())
+            if now != seen or trio.current_time() - roster_s >= _ROSTER_S:
+                seen, roster_s = now, trio.current_time()
+                self._roster.update(self._with_silence(self._inspection.members(monotonic_ns())))
 
     def _probe_addresses(self) -> None:
-        addresses = self._inspection.addresses_without_live_holder()
+        self._left = self._inspection.left_gateways() if self._has_ike_daemons else {}
+        addresses = set(self._inspection.addresses_without_live_holder()).union(*self._left.values())
         self._unanswered = {each: self._unanswered.get(each, 0) + 1 for each in map(str, addresses)}
         self._answers = {
             address: count < _PROBES

@@ -1,7 +1,8 @@
 """Remembers which gateways belong to the mesh, so that a dead one is still missed after a restart.
 
-SWIM's member list is not stored, and forgets dead members. A gateway stays on the roster until it leaves the
-mesh or is revoked. A stored roster, even an empty one, also shows that this gateway is not new to the mesh.
+SWIM's member list is not stored, and forgets dead members. A gateway stays on the roster until it is revoked,
+or leaves the mesh while its IKE daemon keeps running. A stored roster, even an empty one, also shows that
+this gateway is not new to the mesh.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class Roster:
         keyring, known = self._keyring, dict(self._known)
         for member in members:
             name = GatewayName(member.name)
-            if member.state == "left":
+            if not member.is_expected:
                 known.pop(name, None)
             elif self._serves_clients(name) and (identity := keyring.identity_of(name)) is not None:
                 known[name] = KnownGateway(member.address, identity)

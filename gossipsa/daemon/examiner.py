@@ -10,7 +10,7 @@ import trio
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.config import Configuration
-from gossipsa.examination import Examination, Finding, as_warnings
+from gossipsa.examination import Check, Examination, Finding, as_warnings
 
 _FIRST_S = 30.0
 """Gives charon and the mesh time to start."""
@@ -81,6 +81,9 @@ class Examiner:
                 await self._rescheduled.wait()
 
     def _due_s(self) -> float:
+        if any((each.check, each.severity) == (Check.CHARON, "problem") for each in self.findings):
+            # charon may be back, and the gateway stays critical until it is examined.
+            return min(self._last_s + self._interval_s, max(self._settled_s, self._last_s + 2 * _FRESH_S))
         return max(self._last_s + _GAP_S, min(self._last_s + self._interval_s, self._settled_s))
 
     async def examine(self) -> Examination:

@@ -323,6 +323,7 @@ class Service:
             inspection,
             roster=roster,
             prober=prober,
+            has_ike_daemons=configuration.charon is not None,
             is_uplink_down=lambda: bool(self._links and self._links.uplink_problem),
             tell=self._tell,
         )

@@ -73,3 +73,12 @@ async def test_examinations_wait_for_a_takeover_but_not_for_ever(host, autojump_
     assert host.examined == 1
     await trio.sleep(600)
     assert host.examined == 2
+
+
+async def test_a_problem_of_charon_ends_soon_after_charon_is_back(host, autojump_clock):
+    host.findings = (NO_PLUGIN,)
+    await trio.sleep(31)
+    host.findings = ()
+    host.examiner.note_change()
+    await trio.sleep(6)
+    assert host.examiner.findings == ()

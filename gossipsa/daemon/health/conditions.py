@@ -36,7 +36,7 @@ class Condition(StrEnum):
     IDENTITY_EXPIRES_NOW = "identity-expires-now"
     """A mesh identity expires within 3 days."""
     GATEWAY_DOWN = "gateway-down"
-    """A gateway has been declared dead."""
+    """A gateway has been declared dead, or was shut down."""
     FAILOVER_IN_PROGRESS = "failover-in-progress"
     """Clients of a gateway that is down are being taken over."""
     CLIENTS_UNPROTECTED = "clients-unprotected"

@@ -174,6 +174,9 @@ def _member_reasons(member: MemberStatus, *, observer: str) -> Iterator[Reason]:
         return reason(condition, Check.MESH, member.name, cause, remedy)
 
     if member.state == "left":
+        if member.silent:
+            cause = "has left the mesh, and its charon does not answer: the host is probably shut down"
+            yield about(Condition.GATEWAY_DOWN, cause, "start it. If it is gone for good, revoke it")
         return
     if member.state not in UP_STATES:
         yield about(

@@ -118,7 +118,7 @@ def assess(
     explained = _with_charon_fault(found)
     reasons = _merged([*found, *unchecked, *status_reasons(statuses, unserved=unserved, explained=explained)])
     counts = [count_protected(each) for each in statuses]
-    members = [member for member in peers(status) if member.state != "left"] if status else []
+    members = [member for member in peers(status) if member.is_expected] if status else []
     health = Health(
         state=_state(reasons),
         summary="",
@@ -240,7 +240,7 @@ def _summary(health: Health, status: GatewayStatus | None) -> str:
     if status is None:
         parts = ["no status from gossipsa on this gateway"]
     else:
-        has_left = sum(member.state == "left" for member in peers(status))
+        has_left = sum(not member.is_expected for member in peers(status))
         up = f"{health.gateways_up} of {plural(health.gateways, 'gateway')} up"
         counts = [f"{up} ({has_left} stopped or removed)" if has_left else up, _clients(health)]
         parts = [*parts, *counts] if health.state is State.CRITICAL else [*counts, *parts]

@@ -15,6 +15,8 @@ from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
+from gossipsa.daemon import service
+from gossipsa.daemon._health_watch import HealthWatch
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.state_files import read_gateways
 from gossipsa.identifiers import Endpoint
@@ -72,6 +74,20 @@ async def test_dead_gateway_is_missed_after_restarts_until_it_is_revoked(tmp_pat
     (tmp_path / "trust").write_bytes(trust_list_text(encode(newer)))
     await first.reload()
     await until(partial(says, first, "Healthy: 2 of 2 gateways up"))
+
+
+@pytest.mark.slow
+async def test_gateway_that_left_and_is_silent_counts_as_down(tmp_path, monkeypatch):
+    def probing_watch(inspection, **options):
+        return HealthWatch(inspection, **options | {"has_ike_daemons": True})
+
+    monkeypatch.setattr(service, "HealthWatch", probing_watch)
+    async with running_mesh(tmp_path) as running:
+        survivor = running.hosts[0]
+        await running.hosts[2].stop()
+        await until(partial(says, survivor, "probably shut down"))
+        assert await says(survivor, "Degraded: 2 of 3 gateways up")
+        await until(partial(remembers, survivor, 2))
 
 
 async def test_used_up_key_is_named_on_both_sides(tmp_path, nursery):

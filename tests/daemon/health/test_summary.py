@@ -35,6 +35,7 @@ CASES = {
     "dead gateway": (DOWN, "degraded", "gateway-down"),
     "dead after a drain": (with_other(state="failed", draining=True), "degraded", "gateway-down"),
     "left after a drain": (with_other(state="left", draining=True), "healthy", ""),
+    "shut down": (with_other(state="left", silent=True), "degraded", "gateway-down"),
     "stopped with clients": (with_other(state="left", stranded=3), "degraded", "clients-unprotected"),
     "drained": (with_other(draining=True), "healthy", "draining"),
     "one missed probe": (with_other(state="suspect"), "healthy", "gateway-suspected"),
