@@ -157,7 +157,7 @@ class StopDrain:
                     return _NO_STANDBY
                 ready_s = now_s
                 self._show(f"waiting for {', '.join(sorted(returning)) or 'a standby'} to return")
-            elif returning and not all(each.takers for each in held_addresses(status)):
+            elif returning - standbys and not all(each.takers for each in held_addresses(status)):
                 if now_s - ready_s >= self._limit_s() / 2:
                     return ""
                 self._show("waiting for the standby of a service address to return")
@@ -241,7 +241,7 @@ class StopDrain:
             and self._inspection.standby(GatewayName(member.name))
         }
         self.notices.expire(in_service=in_service)
-        return in_service - self.notices.senders(Phase.RESTARTING, Phase.STOPPED)
+        return in_service - self.notices.just_finished()
 
     def _moving(self) -> set[str]:
         return self.notices.senders(Phase.MOVING) & {name for name, _ in self._inspection.live_peers()}

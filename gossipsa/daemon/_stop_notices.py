@@ -22,6 +22,8 @@ _VALID_S = 600.0
 """Longer than a server needs to reboot."""
 _GOSSIP_S = 3.0
 """A notice may arrive this long before the membership shows that its sender is draining."""
+_RETURNED_S = 15.0
+"""A booting gateway looks in service at first, and drains again if its charon is late."""
 
 
 class Phase(StrEnum):
@@ -48,6 +50,8 @@ class StopNotices:
         self._inspection = inspection
         self._tell = tell
         self._heard: dict[str, tuple[Phase, float]] = {}
+        self._absent_s: dict[str, float] = {}
+        """When each sender was last known to be out of service."""
 
     def __len__(self) -> int:
         return len(self._heard)
@@ -65,14 +69,25 @@ class StopNotices:
         # A newer version may have more phases.
         with suppress(ValueError):
             self._heard[heard.sender] = (Phase(heard.message.subject), trio.current_time())
+            self._absent_s[heard.sender] = trio.current_time()
         return True
 
     def senders(self, *phases: Phase) -> set[str]:
         """The gateways that are in one of these phases."""
         return {name for name, (phase, _) in self._heard.items() if phase in phases}
 
+    def just_finished(self) -> set[str]:
+        """The gateways that are stopping charon now, although the membership may not show that yet."""
+        since_s = trio.current_time() - _GOSSIP_S
+        return {
+            name for name in self.senders(Phase.RESTARTING, Phase.STOPPED) if self._heard[name][1] > since_s
+        }
+
     def expire(self, *, in_service: Collection[str]) -> None:
         """Forget old notices, and those of gateways that are back in service."""
+        now_s = trio.current_time()
         for name, (_, heard_s) in tuple(self._heard.items()):
-            if trio.current_time() - heard_s >= (_GOSSIP_S if name in in_service else _VALID_S):
-                del self._heard[name]
+            if name not in in_service:
+                self._absent_s[name] = now_s
+            if now_s - heard_s >= _VALID_S or now_s - self._absent_s[name] >= _RETURNED_S:
+                del self._heard[name], self._absent_s[name]

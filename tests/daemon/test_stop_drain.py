@@ -4,6 +4,8 @@ import trio
 
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.core.drain import DrainReason
+from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
+from gossipsa.daemon._stop_notices import Phase, StopNotices
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
 
@@ -82,6 +84,20 @@ async def test_stop_waits_for_a_standby_that_reboots(tmp_path):
         await rebooting.start()
         assert (await prepare_stop(owner))["clients"] == 0
         assert list((await rebooting.roles()).values()) == ["owner"] * CLIENTS
+
+
+async def test_rebooted_standby_is_still_awaited_if_its_charon_starts_late(autojump_clock):
+    notices = StopNotices(None, tell=None)
+    notices.hear(HeardFromGateway("b", AskGateway(number=0, topic="stopping", subject="restarting")))
+    for seconds, in_service, awaited in [
+        (40, [], {"b"}),
+        (3, ["b"], {"b"}),
+        (9, [], {"b"}),
+        (20, ["b"], set()),
+    ]:
+        await trio.sleep(seconds)
+        notices.expire(in_service=in_service)
+        assert notices.senders(Phase.RESTARTING) == awaited
 
 
 async def test_wait_for_a_standby_ends_at_the_limit(tmp_path, capsys):

@@ -54,7 +54,7 @@ def found(request, package_for, tmp_path_factory):
 )
 def test_maintenance_costs_no_session(found, step):
     assert found[step]["sessions_kept"]
-    assert found[step]["outage_s"] <= OUTAGE_MAX_S + found["api_delay_s"]
+    assert max(found[step]["outages_s"].values()) <= OUTAGE_MAX_S + found["api_delay_s"]
 
 
 def test_only_a_stop_of_strongswan_moves_the_address(found):

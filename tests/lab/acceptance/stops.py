@@ -88,7 +88,7 @@ class Stops(Testbed):
         yield roles
         holder, _ = self._roles()
         self._findings[name] = {
-            "outage_s": max(flow["outage_s"] for flow in traffic.stop().values()),
+            "outages_s": {flow: each["outage_s"] for flow, each in traffic.stop().items()},
             "sessions_kept": self._sessions() == sessions,
             "moved": holder is not roles[0],
         }
