@@ -4,7 +4,10 @@ The mobile node is the kernel's own. Home agents are stand-ins that acknowledge 
 """
 
 import json
+import os
+import signal
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +28,7 @@ _KEY = "lab-key-of-the-mobile-node"
 _INTERVAL_MS = 250
 _TIMEOUT_S = 30.0
 _SETTLE_S = 3.0
+_IN_FLIGHT_S = 0.2
 
 
 def address_mobile(results: Path) -> dict[str, Any]:
@@ -82,12 +86,17 @@ def _lose_home_agent(results: Path, *, keeps_bindings: bool) -> dict[str, Any]:
             time.sleep(2 * _SETTLE_S)
             end_ns = time.time_ns()
         finally:
-            # The agents stop first: without its program, the node's kernel answers them with ICMP errors.
+            # A kernel answers with ICMP errors once its program has ended, so both sides fall silent first.
+            for each in agents:
+                with suppress(ProcessLookupError):
+                    os.kill(each.pid, signal.SIGSTOP)
+            time.sleep(_IN_FLIGHT_S)
+            program.terminate()
+            program.wait(_TIMEOUT_S)
+            time.sleep(_IN_FLIGHT_S)
             for each in agents:
                 each.kill()
                 each.wait()
-            program.terminate()
-            program.wait(_TIMEOUT_S)
             print(topology.in_namespace(topology.CLIENT.name, ["cat", "/proc/net/xfrm_stat"]))
             print(topology.in_namespace("a", ["cat", "/proc/net/xfrm_stat"]))
         answers = json.loads(acknowledged.read_text())
