@@ -9,6 +9,7 @@
     python -m tests.bench compiled
 
 failover: gossipsa against the kernel's floor, a VRRP pair and reconnection. Needs Debian's `keepalived`.
+faults: power cut, reboot, charon's death and pulled cables on an installed pair, against keepalived.
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
@@ -20,7 +21,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first five need root. Raw results stay in the directory of results.
+The first six need root. Raw results stay in the directory of results.
 """
 
 from __future__ import annotations
@@ -42,6 +43,7 @@ from sim.speed import speed_table
 from tests.bench import beside_charon, failover, move_or_connect
 from tests.bench.compiled import compiled_table
 from tests.bench.connections import connections_table
+from tests.bench.faults import faults_table
 from tests.bench.mesh import beside_serf
 from tests.bench.mesh.plan import QUICK, Plan
 from tests.bench.mesh.table import mesh_table
@@ -104,6 +106,10 @@ def _failover(options: argparse.Namespace) -> Iterator[Table]:
     yield failover.failover_table(options.results.resolve(), real=options.real, invented=options.invented)
 
 
+def _faults(options: argparse.Namespace) -> Iterator[Table]:
+    yield faults_table(options.results.resolve())
+
+
 def _move(options: argparse.Namespace) -> Iterator[Table]:
     yield move_table(move_or_connect.measure(options.results.resolve()))
 
@@ -153,6 +159,7 @@ def _simulated_mesh(options: argparse.Namespace) -> Iterator[Table]:
 
 _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "failover": _failover,
+    "faults": _faults,
     "move": _move,
     "upkeep": _upkeep,
     "charon": _charon,
