@@ -62,6 +62,7 @@ FAULTS = (
     Fault("outer-silent", inject.silent_link(OUTER), LOST_S, is_lasting=True),
     Fault("inner-silent", inject.silent_link(INNER), LOST_S, is_lasting=True),
     Fault("outer-flapping", inject.flapping_link(OUTER), LOST_S, lasts_s=0),
+    Fault("site-uplink", inject.isolated_site, LOST_S, is_lasting=True, layouts=["sites"]),
     Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
     Fault("partition", inject.partition, LOST_S, is_lasting=True),
     Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),

@@ -4,6 +4,7 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 
+from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.mesh import Mesh
 from tests.lab.acceptance.network import shell
@@ -136,6 +137,14 @@ def flapping_link(port: int) -> Injection:
         yield
 
     return inject
+
+
+def isolated_site(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The site's router still answers, but forwards nothing. Its interface has the gateway's name."""
+    for side in "io":
+        shell(f"iptables-legacy -A FORWARD -{side} {victim.name} -j DROP", namespace=INTERNET)
+    yield
+    shell("iptables-legacy -F FORWARD", namespace=INTERNET)
 
 
 def blocked_mesh_port(mesh: Mesh, victim: Gateway) -> Iterator[None]:

@@ -8,12 +8,13 @@ from tests.lab.acceptance.matrix.layouts import BYSTANDER
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
 
-def violations(cell: Cell, record: Record) -> Iterator[str]:
+def violations(cell: Cell, record: Record, *, others_max_s: float = NO_LOSS) -> Iterator[str]:
+    """Yield what breaks the promise. `others_max_s` is the limit for clients whose owner was not struck."""
     if record.error:
         yield record.error
     elif not record.has_recovered:
         yield f"not healthy after the repair: {record.phases['repair'].status}"
-    yield from _outages(cell, record)
+    yield from _outages(cell, record, others_max_s)
     if record.reconnects:
         yield f"sessions lost: {record.reconnects}"
     if record.clear_text:
@@ -47,12 +48,14 @@ def summary(cell: Cell, record: Record) -> str:
     return "\n    ! ".join((head, *found))
 
 
-def _outages(cell: Cell, record: Record) -> Iterator[str]:
+def _outages(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
     """Yield the longest outage of each phase that exceeds its limit."""
     worst = {}
     repair = record.phases.get("repair")
     for loss in sorted(record.losses, key=lambda each: each.outage_s):
-        limit_s = cell.fault.outage_max_s if cell.role == OWNER and BYSTANDER not in loss.flow else NO_LOSS
+        limit_s = (
+            cell.fault.outage_max_s if cell.role == OWNER and BYSTANDER not in loss.flow else others_max_s
+        )
         if limit_s == NO_LOSS or loss.outage_s > limit_s:
             phase = "repair" if repair and loss.began_s >= repair.began_s else "fault"
             worst[phase] = (
