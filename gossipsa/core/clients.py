@@ -147,6 +147,8 @@ class Clients:
         """Start or stop draining: moving all clients away and declining offered ones."""
         self._is_draining = draining
         self._parts.service_addresses.drain(draining=draining)
+        if draining:
+            self._parts.handovers.forget_failures(now_ns=now_ns)
         self._parts.planned_moves.drain(draining=draining, now_ns=now_ns)
 
     def leave(self, *, now_ns: int) -> None:

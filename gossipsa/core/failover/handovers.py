@@ -69,6 +69,7 @@ class Handovers(FailoverComponent):
         self._reclaim = calls_back
         self._chosen: dict[ClientId, ClientContext] = {}
         self._offers: dict[GatewayName, list[Offer]] = {}
+        self._forgotten_ns = 0
 
         self._contexts.attach(self, "handovers")
 
@@ -86,7 +87,13 @@ class Handovers(FailoverComponent):
             # The target would get no CHILD_SAs.
             return False
         stayed_ns = context.whereabouts.stayed_ns
-        return stayed_ns is None or now_ns - stayed_ns >= self._settings.hold_retry_ns
+        if stayed_ns is None or stayed_ns < self._forgotten_ns:
+            return True
+        return now_ns - stayed_ns >= self._settings.hold_retry_ns
+
+    def forget_failures(self, *, now_ns: int) -> None:
+        """Let every client be tried again at once. The drain before a stop cannot wait for a retry."""
+        self._forgotten_ns = now_ns
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
         """Queue a switchover unless one is in progress. False if the client cannot be moved yet."""

@@ -26,8 +26,14 @@ from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
-from gossipsa.core.model.failover_messages import AcknowledgeOwnership, OfferAnswer, OfferOutcome
+from gossipsa.core.model.failover_messages import (
+    AcknowledgeOwnership,
+    CloseWindows,
+    OfferAnswer,
+    OfferOutcome,
+)
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
+from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 
 _OUTSTANDING_MAX = 8
 """A client with this many outstanding requests is reclaimed with those, without new message IDs."""
@@ -52,6 +58,8 @@ class Reclaim(FailoverComponent):
         self._ceilings = ceilings
         self._due: dict[ClientId, ClientContext] = {}
         """Clients whose reclaim is due and waiting for a free slot."""
+        self._repeats: set[ClientId] = set()
+        """Clients whose due reclaim only repeats our own redirect."""
         self._is_leaving = False
         self._deadlines.on(Due.CALL_BACK, lambda context, _: self._reclaim_now(context))
         self._contexts.attach(self, "reclaims")
@@ -97,6 +105,23 @@ class Reclaim(FailoverComponent):
         # mark: reclaim-before-rekey
         if context.is_ours and self._uses_service_address(context):
             self._reclaim_now(context)
+
+    def former_owner_stopped(self, sender: GatewayInstance, message: CloseWindows, *, now_ns: int) -> None:
+        """Repeat the redirect of clients that their former owner's last ESP may have drawn back.
+
+        A client that sees a NAT only on the gateway's side takes ESP from another address for a new NAT
+        mapping, and follows it (RFC 7296 section 2.23).
+        """
+        for update in message.updates:
+            context = self._contexts.ours(update.client)
+            if context is None or context.whereabouts.former != sender or context.ended_call is not None:
+                continue
+            ike_sa = context.ike_sa
+            follows_esp = is_encapsulated(ike_sa) and not ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT
+            if follows_esp and not self._uses_service_address(context):
+                context.note_ended_call(ForeignRedirect(sender, 0, ended_ns=now_ns))
+                self._repeats.add(context.client)
+                self._reclaim_now(context)
 
     def hear_acknowledgement(
         self, sender: GatewayInstance, message: AcknowledgeOwnership, *, now_ns: int
@@ -174,6 +199,8 @@ class Reclaim(FailoverComponent):
                 self._deadlines.set(Due.CALL_BACK, context, now_ns + _ACTIVATION_NS)
                 continue
             call = context.take_ended_call()
+            is_repeat = context.client in self._repeats
+            self._repeats.discard(context.client)
             self._contexts.note_changed(context)
             if call is None or not context.is_ours or self._is_here(context, call):
                 continue
@@ -183,11 +210,14 @@ class Reclaim(FailoverComponent):
                 self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
-            handover = ClientHandover(call.taker, next_message_id=call.next_message_id)
+            handover = ClientHandover(
+                call.taker, next_message_id=call.next_message_id, is_called=not is_repeat
+            )
             self._contexts.begin_move(context, handover, Event.GAVE_UP, now_ns=now_ns)
 
     def _end_foreign_redirect(self, context: ClientContext, call: ForeignRedirect) -> None:
         """Note that another gateway's redirect has ended, and schedule the reclaim. Repeats are ignored."""
+        self._repeats.discard(context.client)
         known = context.ended_call
         context.note_open_call(None)
         if known is None or (call.was_told and not known.was_told):
@@ -322,7 +352,8 @@ class Reclaim(FailoverComponent):
         if rival is not None and cause is Event.UNANSWERED and is_there and not is_heard:
             self._conflicts.give_up(context, rival, now_ns=now_ns)
             return
-        if cause is not Event.CANCELLED:
+        is_repeat = rival is None and not handover.is_called
+        if cause is not Event.CANCELLED and not is_repeat:
             context.whereabouts.stayed(now_ns)
         if redirect is not None:
             # mark: reclaim-after-failed-check
