@@ -58,6 +58,7 @@ OBJECTS: dict[type, str] = {
     status.GatewayStatus: "Gateway status",
     status.IdentityStatus: "Mesh identity",
     status.TrackStatus: "Tracked check",
+    status.RefusalStatus: "Refusal",
     status.DrillResult: "Drill result",
     status.Verification: "Verification",
     status.RadiusStatus: "RADIUS sessions",
