@@ -1,21 +1,24 @@
 """Keeps the import paths of earlier releases working.
 
 `compat_table` lists the modules that have moved. Importing an old path gives a proxy module that reads the
-attributes of the current one. The product itself imports only current paths.
+attributes of the current one. A module that was replaced lies in `_released` and is loaded from there. The
+product itself imports neither kind.
 """
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
 
 from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
 
 _PREFIX = "gossipsa."
+_RETIRED = os.path.join(os.path.dirname(__file__), "_released")
 _CURRENT = MOVED_FROM_0_1 | MOVED
 _PACKAGES = {old.rpartition(".")[0] for old in _CURRENT}
 _RELEASED = {_PREFIX + current: _PREFIX + old for old, current in MOVED.items() if old not in _PACKAGES}
@@ -32,7 +35,18 @@ def install() -> None:
 
 def old_paths() -> list[str]:
     """Every old module path that can still be imported."""
-    return [_PREFIX + old for old in _CURRENT]
+    return [_PREFIX + old for old in _CURRENT] + _retired_paths()
+
+
+def _retired_paths() -> list[str]:
+    files = (
+        os.path.relpath(os.path.join(directory, name), _RETIRED)
+        for directory, _, names in os.walk(_RETIRED)
+        for name in names
+        if name.endswith(".py")
+    )
+    paths = (file.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files)
+    return sorted(_PREFIX + path for path in paths if not path.startswith("_"))
 
 
 def released_path(module: str) -> str:
@@ -67,8 +81,12 @@ class _OldPathImporter:
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
         old = name.removeprefix(_PREFIX)
-        if old == name or old not in _CURRENT:
+        if old == name:
             return None
+        if old not in _CURRENT:
+            retired = PathFinder.find_spec(name, [os.path.join(_RETIRED, *old.split(".")[:-1])])
+            # A directory without `__init__.py` only holds the retired modules of a current package.
+            return retired if retired and retired.origin else None
         # The base class `importlib.abc.Loader` is optional, and slow to import.
         return ModuleSpec(name, self, is_package=old in _PACKAGES)  # type: ignore[arg-type]
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.plain_text import form_for, plural
+from tests.product_files import product_files
 
 PRODUCT = Path(__file__).parents[1] / "gossipsa"
 NOUN = re.compile(
@@ -26,7 +27,7 @@ NEVER_ONE = {
 
 def test_no_message_puts_a_variable_count_before_a_fixed_plural():
     found = []
-    for file in PRODUCT.rglob("*.py"):
+    for file in product_files():
         source, name = file.read_text(), str(file.relative_to(PRODUCT))
         if not re.search("}" + NOUN.pattern, source):
             continue

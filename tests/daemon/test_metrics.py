@@ -6,13 +6,11 @@ import subprocess
 import time
 import urllib.request
 from functools import partial
-from pathlib import Path
 
 import pytest
 import trio
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 
-import gossipsa
 from gossipsa.backends.kernel.memory import MemoryKernelCounters
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.strongswan.client_table import Neglected
@@ -22,6 +20,7 @@ from gossipsa.daemon.metrics import Family, metric_families, render_text
 from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
 from tests.daemon.loopback import unused_endpoint
+from tests.product_files import product_files
 from tools.reference.metrics_page import all_families
 
 ENDS_S = 1_900_000_000
@@ -113,7 +112,7 @@ def test_every_number_of_the_driver_has_a_text() -> None:
 
 
 def test_every_counter_of_the_charon_adapter_has_a_text() -> None:
-    source = "".join(file.read_text() for file in Path(gossipsa.__file__).parent.rglob("*.py"))
+    source = "".join(file.read_text() for file in product_files())
     names = {
         *re.findall(r'counters\["(\w+)"\] \+=', source),
         *re.findall(r'"(ha_\w+)": self\._socket', source),

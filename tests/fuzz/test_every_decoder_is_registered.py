@@ -12,6 +12,7 @@ from gossipsa.core.mesh.mesh_message import MESSAGE_DECODER
 from tests.fuzz.mesh_targets import decoders
 from tests.fuzz.registry import NOT_DECODERS, all_targets
 from tests.fuzz.samples import types_in
+from tests.product_files import product_files
 
 ROOT = Path(gossipsa.__file__).parent
 NAMES = re.compile(
@@ -36,7 +37,7 @@ IN_A_DECODER = {
 
 
 def functions_that_take_bytes() -> Iterator[str]:
-    for file in sorted(ROOT.rglob("*.py")):
+    for file in product_files():
         module = ".".join(("gossipsa", *file.relative_to(ROOT).with_suffix("").parts))
         yield from (f"{module}:{name}" for name in _found_in(ast.parse(file.read_text()), ""))
 
@@ -76,7 +77,5 @@ def test_every_message_of_the_mesh_has_a_target() -> None:
 
 
 def test_parsers_of_libraries_are_called_by_registered_modules_only() -> None:
-    callers = {
-        str(file.relative_to(ROOT)) for file in ROOT.rglob("*.py") if LIBRARIES.search(file.read_text())
-    }
+    callers = {str(file.relative_to(ROOT)) for file in product_files() if LIBRARIES.search(file.read_text())}
     assert callers == IN_A_DECODER

@@ -19,6 +19,7 @@ from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.identifiers import GatewayName
 from sim.cluster import Cluster, ClusterSettings
 from sim.virtual_clock import SECOND_NS
+from tests.product_files import product_files
 
 ROOT = Path(gossipsa.__file__).parent
 HOUR_NS = 3_600 * SECOND_NS
@@ -106,7 +107,7 @@ def test_host_suspended_for_hours_is_taken_back_at_once() -> None:
 
 def test_date_is_asked_for_only_to_be_shown() -> None:
     asking = set()
-    for file in ROOT.rglob("*.py"):
+    for file in product_files():
         calls = (node for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.Call))
         if DATES & {ast.unparse(call.func) for call in calls}:
             asking.add(str(file.relative_to(ROOT)))

@@ -6,18 +6,17 @@ import argparse
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-import gossipsa
 from gossipsa.cli.commands import build_parser
 from gossipsa.daemon.event_catalogue import EVENTS, GROUPS
+from tests.product_files import product_files
 from tools.reference.commands_page import subcommands
 from tools.reference.json_outputs import OUTPUTS
 from tools.reference.pages import DIRECTORY, PAGES, render
 
-SOURCES = sorted(Path(gossipsa.__file__).parent.rglob("*.py"))
+SOURCES = product_files()
 _EVENT_NAME = re.compile(r"[a-z]+(-[a-z]+)*")
 
 

@@ -48,6 +48,7 @@ def broken_links(page: Path) -> Iterator[str]:
 
 def _files(*directories: str) -> list[Path]:
     found = (file for directory in directories for file in (ROOT / directory).rglob("*"))
+    found = (file for file in found if "_released" not in file.parts)
     return sorted(file for file in found if file.is_file() and file.suffix not in (".pyc", ".png"))
 
 

@@ -6,6 +6,7 @@ import re
 
 from gossipsa.core.failover.states import TRANSITIONS
 from tests.core.failover.step_tables import PAGE, with_tables
+from tests.product_files import product_files
 
 ROOT = PAGE.parents[2]
 
@@ -35,7 +36,7 @@ def test_every_path_that_the_pages_name_exists() -> None:
 
 def test_every_rule_that_the_code_cites_is_on_the_page() -> None:
     rules = set(re.findall(r"^\| ([JR]\d+) \|", PAGE.read_text(), flags=re.MULTILINE))
-    sources = [*(ROOT / "gossipsa").rglob("*.py"), ROOT / "formal" / "takeover.pml"]
+    sources = [*product_files(), ROOT / "formal" / "takeover.pml"]
     cited = {
         rule
         for path in sources

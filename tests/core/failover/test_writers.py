@@ -15,6 +15,7 @@ from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.part import FailoverComponent
 from gossipsa.core.parts import Parts
+from tests.product_files import product_files
 
 ROOT = Path(gossipsa.__file__).parent
 HOME = ClientContext.end_ownership.__globals__
@@ -56,7 +57,7 @@ def writes(source: str) -> Iterator[str]:
 
 
 def test_no_other_module_writes_a_field_of_a_case() -> None:
-    sources = {path: path.read_text() for path in ROOT.rglob("*.py") if path != Path(HOME["__file__"])}
+    sources = {path: path.read_text() for path in product_files() if path != Path(HOME["__file__"])}
     users = {path: text for path, text in sources.items() if WAYS_TO_A_CASE.search(text)}
     assert len(users) > 20
     found = [f"{path.relative_to(ROOT)}, {write}" for path, text in users.items() for write in writes(text)]
