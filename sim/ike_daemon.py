@@ -12,6 +12,7 @@ import msgspec
 from gossipsa.backends.kernel.backend import NewSa
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.direct_install import child_sas
+from gossipsa.backends.strongswan.client_table import client_id_of
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
@@ -149,7 +150,7 @@ class SimulatedIkeDaemon:
             habits=habits,
             random=self._random,
         )
-        added = self._add(ClientId(self._random.randbytes(CLIENT_ID_BYTES)), state, is_passive=False)
+        added = self._add(self._new_id(state), state, is_passive=False)
         self._kernel.add_sas(list(reversed(self._sas(added.session, state.children[0]))))
         added.has_told_addresses = habits.virtual_address is None
         self._world.client_changed(added)
@@ -174,7 +175,7 @@ class SimulatedIkeDaemon:
         Existing CHILD_SAs cannot be reported again, so they are rekeyed. The new instance has no lanes for
         them.
         """
-        known.client = ClientId(self._random.randbytes(CLIENT_ID_BYTES))
+        known.client = self._new_id(known.state)
         known.follower = follower
         known.told = None
         known.untold_spis = frozenset(child.inbound_spi for child in known.state.children)
@@ -262,6 +263,12 @@ class SimulatedIkeDaemon:
             self.remove_child(session, child)
         self.forget(known)
         self._world.client_deleted(known)
+
+    def _new_id(self, state: ClientState) -> ClientId:
+        """Name a client as the daemon does. One that is found again keeps its ID unless it was rekeyed."""
+        # The regression schedules depend on the position in this random stream.
+        self._random.randbytes(CLIENT_ID_BYTES)
+        return client_id_of(state.ike_sa.spis)
 
     def _add(self, client: ClientId, state: ClientState, *, is_passive: bool) -> DaemonSession:
         added = DaemonSession(client)
