@@ -7,9 +7,10 @@ pass between them field by field; what the other side does not know is left out.
 from __future__ import annotations
 
 import importlib
+import inspect
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from enum import Enum
 from functools import cache, partial
 from pathlib import Path
@@ -24,7 +25,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import BEFORE, FIRST, Release, made_once
+from tests.releases.earlier_release import BEFORE, FIRST, LATEST, Release, made_once
 
 _OURS = "gossipsa"
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -47,8 +48,9 @@ class EarlierCore:
             trust=translated(keyring.trust, self.package),
             unix_s=keyring.calendar.now_s,
         )
-        settings = {name: translated(value, self.package) for name, value in rest.items()}
         gateway = _known(Gateway, self.package)
+        known = inspect.signature(gateway).parameters
+        settings = {name: translated(value, self.package) for name, value in rest.items() if name in known}
         self._core = gateway(keyring=theirs, random=random, entropy=entropy, **settings)
 
     def handle(self, event: Input, *, now_ns: int) -> tuple[Effect, ...]:
@@ -57,6 +59,9 @@ class EarlierCore:
             return ()
         effects = self._core.handle(translated(event, self.package), now_ns=now_ns)
         return tuple(translated(effect, _OURS) for effect in effects if _counterpart(type(effect), _OURS))
+
+    def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:
+        return tuple(effect for event in events for effect in self.handle(event, now_ns=now_ns))
 
     def next_deadline_ns(self) -> int | None:
         due_ns: int | None = self._core.next_deadline_ns()
@@ -78,17 +83,25 @@ class FirstCore(EarlierCore):
 
 
 class CoreBefore(EarlierCore):
-    """The core of the release before this one."""
+    """The core of version 0.2.0."""
 
     release, package = BEFORE, "gossipsa_before"
 
 
+class LatestCore(EarlierCore):
+    """The core of the latest release."""
+
+    release, package = LATEST, "gossipsa_latest"
+
+
 def translated(value: Any, to: str) -> Any:
     """The same value, of the classes of the other package."""
+    if isinstance(value, type):
+        return _counterpart(value, to)
     if isinstance(value, msgspec.Struct):
         kind, fields = _fields(type(value), to)
-        if to != _OURS and getattr(value, "return_interval_ns", None) == 0:
-            # Earlier releases always pace a failback, so they keep their own default.
+        if to in (FirstCore.package, CoreBefore.package) and getattr(value, "return_interval_ns", None) == 0:
+            # These releases always pace a failback, so they keep their own default.
             fields = tuple(name for name in fields if name != "return_interval_ns")
         return kind(**{name: translated(getattr(value, name), to) for name in fields})
     if isinstance(value, tuple | list | frozenset):
@@ -150,4 +163,6 @@ def _rename(source: Path, package: str, to: Path) -> None:
     for file in source.rglob("*.py"):
         renamed = to / package / file.relative_to(source)
         renamed.parent.mkdir(parents=True, exist_ok=True)
-        renamed.write_text(_IMPORT.sub(rf"\1{package}", file.read_text()))
+        # The release's import hook must not answer for the current package.
+        text = file.read_text().replace('_PREFIX = "gossipsa."', f'_PREFIX = "{package}."')
+        renamed.write_text(_IMPORT.sub(rf"\1{package}", text))

@@ -1,7 +1,6 @@
 """Earlier releases, out of the repository's own history.
 
-The working tree is tested against the first release and the latest one. After a release, put its commit into
-BEFORE.
+The working tree is tested against every one. After a release, add its commit to RELEASES, and make it LATEST.
 """
 
 from __future__ import annotations
@@ -38,6 +37,9 @@ class Release:
 
     commit: str
 
+    def __str__(self) -> str:
+        return self.commit
+
     @property
     def directory(self) -> Path:
         """Where `source` puts it."""
@@ -58,7 +60,7 @@ class Release:
 
     def _extract(self, directory: Path) -> None:
         archive = subprocess.run(
-            ["git", "archive", self.commit, "gossipsa"], cwd=ROOT, capture_output=True, check=False
+            ["git", "archive", self.commit, "gossipsa", "docs"], cwd=ROOT, capture_output=True, check=False
         )
         if archive.returncode:
             raise NoHistoryError(f"{self.commit} is not in this copy of the history: git fetch --unshallow")
@@ -87,4 +89,6 @@ def made_once(directory: Path, make: Callable[[Path], None]) -> Path:
 
 FIRST = Release("2b13500")
 BEFORE = Release("2c40652")
-"""The release before this one."""
+"""Version 0.2.0."""
+LATEST = Release("26c5081e")
+RELEASES = (FIRST, BEFORE, LATEST)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import BEFORE, FIRST, ROOT, NoHistoryError, Release
+from tests.releases.earlier_release import FIRST, RELEASES, ROOT, NoHistoryError, Release
 
 Parameters = list[tuple[str, str, bool]]
 Interface = Mapping[str, Parameters | None]
@@ -54,7 +54,7 @@ def current() -> Interface:
     return interface_of(ROOT)
 
 
-@pytest.mark.parametrize("release", [FIRST, BEFORE], ids=["first", "before"])
+@pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_released_interface_is_still_offered(release: Release, current: Interface) -> None:
     """BEFORE has moved modules of FIRST. The Python names that it kept are compared as its own."""
     try:

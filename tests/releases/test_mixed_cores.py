@@ -9,21 +9,11 @@ from sim.checkers import Checker, Patience
 from sim.process import Core
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore
-from tests.releases.earlier_release import BEFORE, FIRST, NoHistoryError
+from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, LatestCore
 from tests.releases.simulated_upgrade import upgrade
 
 
-@pytest.fixture(autouse=True, scope="module")
-def _history() -> None:
-    try:
-        FIRST.source()
-        BEFORE.source()
-    except NoHistoryError as error:
-        pytest.skip(str(error))
-
-
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
+@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
 def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[EarlierCore]) -> None:
     found, violation = upgrade(gateways=4, clients=6, seed=1, earlier=earlier)
     assert violation is None
@@ -36,6 +26,8 @@ def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[E
         (100, {"g1": FirstCore}),
         (101, {"g2": FirstCore, "g3": FirstCore}),
         (102, {"g1": CoreBefore, "g3": CoreBefore}),
+        (103, {"g1": LatestCore, "g3": LatestCore}),
+        (104, {"g1": FirstCore, "g2": CoreBefore, "g3": LatestCore}),
     ],
 )
 def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, cores: dict[str, type]) -> None:
@@ -47,7 +39,7 @@ def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, core
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
 
 
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore])
+@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
 def test_an_earlier_release_sees_a_failed_check_as_a_drain(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
         core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)

@@ -1,13 +1,16 @@
 """Old import paths lead to the current modules. `test_interface.py` compares them name by name."""
 
+import ast
 import importlib
 import logging
+import re
 
 import pytest
 
 from gossipsa import compat
 from gossipsa.compat_table import RENAMED
-from tests.releases.earlier_release import ROOT
+from tests.product_files import PACKAGE, product_files
+from tests.releases.earlier_release import LATEST, ROOT
 
 
 def test_every_old_path_and_name_resolves():
@@ -39,3 +42,34 @@ def test_events_name_loggers_by_their_released_paths():
     follower = importlib.import_module("gossipsa.backends.strongswan.follower")
     assert follower.logger is logging.getLogger(follower.__name__)
     assert compat.released_path(follower.logger.name) == "gossipsa.strongswan.follower"
+
+
+def test_new_modules_are_private():
+    released = LATEST.source() / "gossipsa"
+    paths = (file.relative_to(PACKAGE) for file in product_files())
+    public = (path for path in paths if not re.search(r"(^|/)_[^_]", str(path)))
+    new = [str(path) for path in public if not (released / path).exists()]
+    assert not new, "a public path is kept for good: start the name of the module or its package with `_`"
+
+
+def imported_by(source: str) -> set[str]:
+    """Every dotted name that the source imports, also inside functions or by a string."""
+    found = set()
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Import(names):
+                found.update(each.name for each in names)
+            case ast.ImportFrom(module, names):
+                found.update((module, *(f"{module}.{each.name}" for each in names)))
+            case ast.Call(
+                ast.Name("import_module") | ast.Attribute(attr="import_module"), [ast.Constant(path)]
+            ):
+                found.add(path)
+    return found
+
+
+def test_the_product_imports_no_old_path_and_no_retired_module():
+    old = set(compat.old_paths())
+    assert old & imported_by("def f():\n    from gossipsa import effects") == {"gossipsa.effects"}
+    found = {str(file): used for file in product_files() if (used := old & imported_by(file.read_text()))}
+    assert found == {}

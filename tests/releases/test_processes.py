@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import BEFORE, FIRST, NoHistoryError, Release
+from tests.releases.earlier_release import RELEASES, NoHistoryError, Release
 from tests.releases.rolling_upgrade import HARMLESS, upgrade
 
 
 @pytest.mark.alone
-@pytest.mark.parametrize("earlier", [FIRST, BEFORE], ids=["first", "before"])
+@pytest.mark.parametrize("earlier", RELEASES, ids=str)
 async def test_gateways_are_upgraded_one_by_one_and_back(earlier: Release, tmp_path: Path) -> None:
     """Whoever is not restarted keeps its clients, with two copies each, and nobody is taken for dead."""
     try:

@@ -18,11 +18,10 @@ from pathlib import Path
 
 sys.path.insert(0, "")
 
-from gossipsa.state_files import write_called_owners, write_drained, write_members, write_trust_list
-
 from gossipsa.cli import main
 from gossipsa.identifiers import BootId, Endpoint, GatewayName, Holder
 from gossipsa.key_files import read_trust_list
+from gossipsa.state_files import write_called_owners, write_drained, write_members, write_trust_list
 from gossipsa.wire.codec import encode
 
 _DAYS = "36500"

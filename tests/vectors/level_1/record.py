@@ -13,7 +13,6 @@ from random import Random
 sys.path.insert(0, "")
 
 from gossipsa.mesh_message import MESSAGE_DECODER, METADATA_DECODER
-
 from gossipsa.wire.codec import encode
 from tests.fuzz.samples import sample, types_in
 

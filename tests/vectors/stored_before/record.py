@@ -16,10 +16,9 @@ from pathlib import Path
 
 sys.path.insert(0, "")
 
-from gossipsa.state_files import write_identities
-
 from gossipsa.cli import main
 from gossipsa.key_files import read_identities
+from gossipsa.state_files import write_identities
 from gossipsa.wire.codec import encode
 
 _DAYS = "36500"

@@ -1,0 +1,61 @@
+"""Every setting, JSON field, admin request, event and metric in the latest release's reference still exists.
+
+The reference is generated from the code, so its tables are an inventory of what programs can rely on.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.releases.earlier_release import LATEST
+from tools.reference.pages import render
+
+_PINNED_COLUMNS = ("Type", "Label", "Answer", "Other fields")
+_MARKUP = re.compile(r"<a id=[^>]*></a>|(?<=\])\([^)]*\)")
+
+
+def facts(page: str, *, by_section: bool) -> set[str]:
+    """The name in each table row, alone and with its type, labels and arguments. Lists may grow."""
+    found = set()
+    section = ""
+    for block in _MARKUP.sub("", page).split("\n\n"):
+        if block.startswith("#") and by_section:
+            section = block.lstrip("# ")
+        if not block.startswith("| "):
+            continue
+        headings, _, *rows = (line[2:-2].split(" | ") for line in block.splitlines())
+        for row in (row for row in rows if row[0].startswith("`")):
+            found.add(name := f"{section} {row[0]}")
+            for heading, cell in zip(headings, row, strict=True):
+                if heading in _PINNED_COLUMNS and cell:
+                    found.update(f"{name}: {each}" for each in re.findall("`.*?`", cell) or [cell])
+    return found
+
+
+@pytest.mark.parametrize("page", ["settings.md", "json.md", "events.md", "metrics.md"])
+def test_documented_names_and_types_are_kept(page: str) -> None:
+    by_section = page in ("settings.md", "json.md")
+    released = facts((LATEST.source() / "docs/reference" / page).read_text(), by_section=by_section)
+    assert len(released) > 50
+    assert sorted(released - facts(render(page), by_section=by_section)) == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_kept"),
+    [
+        ("Its state", "The state", True),
+        ("`down`", "`down`, `gone`", True),
+        (", `down`", "", False),
+        ("`age`", "`age_s`", False),
+        ("integer", "integer or null", False),
+        ("Member", "Client", False),
+    ],
+)
+def test_only_breaking_changes_lose_a_fact(old: str, new: str, is_kept: bool) -> None:
+    page = (
+        "## Member\n\n| Field | Type | Description |\n| --- | --- | --- |\n"
+        "| `state` | one of `up`, `down` | Its state |\n| `age` | integer |  |"
+    )
+    assert (facts(page, by_section=True) <= facts(page.replace(old, new), by_section=True)) == is_kept
