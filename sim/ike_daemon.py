@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator
 from random import Random
 from typing import Protocol
 
@@ -104,9 +104,39 @@ class SimulatedIkeDaemon:
         """The outbound policies installed, with reference counts. One deleted by others is not restored."""
         self._networks: dict[IkeSession, tuple[Network, ...]] = {}
         """The networks behind each client."""
+        self._awaiting_outbound: set[int] = set()
+        """The outbound SPIs that a rekey has yet to install. Like charon, it keeps no other ESP keys."""
+        self._is_stalled = False
+        self._queued: deque[Callable[[], object]] = deque()
 
     def __iter__(self) -> Iterator[DaemonSession]:
         return iter(self._sessions)
+
+    @property
+    def is_behind(self) -> bool:
+        """True while the daemon is stalled, or is working off what was queued meanwhile."""
+        return self._is_stalled or bool(self._queued)
+
+    def stall(self) -> None:
+        """Stop reading IKE messages and gossipsa's requests. They wait in the daemon's sockets."""
+        self._is_stalled = True
+
+    def resume(self) -> None:
+        """Work off the queue, slowly enough for packets and faults to come between its entries."""
+        self._is_stalled = False
+        self._work_off()
+
+    def submit(self, work: Callable[[], object]) -> None:
+        """Do the work now, or after all that is queued."""
+        if self.is_behind:
+            self._queued.append(work)
+        else:
+            work()
+
+    def _work_off(self) -> None:
+        if self._queued and not self._is_stalled and not self._stopped:
+            self._queued.popleft()()
+            self._clock.after(MILLISECOND_NS, self._work_off)
 
     def has_policy(self, network: Network) -> bool:
         """Return whether one of the daemon's clients needs the outbound policy for that network."""
@@ -190,6 +220,7 @@ class SimulatedIkeDaemon:
     def forget(self, known: DaemonSession) -> None:
         """Drops a client without telling it."""
         known.session.close()
+        self._awaiting_outbound -= {child.outbound_spi for child in known.state.children}
         self._sessions.remove(known)
         self._keep_policies(known.session, ())
         del self._networks[known.session]
@@ -202,6 +233,9 @@ class SimulatedIkeDaemon:
 
     def receive(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
         """A message arrived at the IKE port."""
+        self.submit(lambda: self._receive(data, source, destination))
+
+    def _receive(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
         try:
             header = decode_header(data)
         except IkeMessageError:
@@ -222,11 +256,13 @@ class SimulatedIkeDaemon:
     def add_child(self, session: IkeSession, child: ChildSa, *, with_outbound: bool) -> None:
         outbound, inbound = self._sas(session, child)
         self._kernel.add_sas([inbound, outbound] if with_outbound else [inbound])
+        if not with_outbound:
+            self._awaiting_outbound.add(child.outbound_spi)
 
     def add_outbound(self, session: IkeSession, child: ChildSa) -> None:
-        outbound, _ = self._sas(session, child)
-        if all(sa.id != outbound.id for sa in self._kernel.sas()):
-            self._kernel.add_sas([outbound])
+        if child.outbound_spi in self._awaiting_outbound:
+            self._awaiting_outbound.remove(child.outbound_spi)
+            self._kernel.add_sas(self._sas(session, child)[:1])
 
     def remove_child(self, session: IkeSession, child: ChildSa) -> None:
         outbound, inbound = self._sas(session, child)

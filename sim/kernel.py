@@ -6,6 +6,8 @@ import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.memory_sad import MemorySad, _Sa
@@ -108,12 +110,12 @@ class SimulatedKernel(MemorySad):
         return has_sa and not self.is_blocked(inner_address)
 
     def move_sa(self, old: SaId, new: NewSa) -> None:
-        """Change an SA's addresses as charon does: delete it, and add it again with the same counters."""
+        """Move an SA as charon does: delete it, and add it again with its keys and counters."""
         sa = self._sas.get(old)
         if sa is None:
             return
         self._delete(old)
-        self._add(new)
+        self._add(replace(new, encryption_key=sa.new.encryption_key, integrity_key=sa.new.integrity_key))
         moved = self._sas[new.id]
         moved.sent, moved.packets, moved.window = sa.sent, sa.packets, sa.window
         moved.soft, moved.hard, moved.is_dying, moved.is_used = sa.soft, sa.hard, sa.is_dying, sa.is_used

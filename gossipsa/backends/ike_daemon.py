@@ -51,6 +51,11 @@ class ImportClient(msgspec.Struct, frozen=True, kw_only=True):
     state: ClientState
     carries_traffic: bool = False
     """For adoption only: an earlier instance set the client's sequence numbers and unblocked its traffic."""
+    with_decoy_keys: bool = False
+    """Install the SAs with random keys, for `Kernel.replace_sas`. The adapter still reports the real state.
+
+    If such an import fails, the adapter deletes it from the daemon, at the latest before the next import.
+    """
 
 
 class ActivateIkeSa(msgspec.Struct, frozen=True, kw_only=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.identifiers import Secret
 from gossipsa.ikev2.keymat import ChildKeys, IkeKeys, derive_child_keys, derive_ike_keys, ike_keymat
 from gossipsa.ikev2.prf import prf_key_bytes
 from gossipsa.ipsec.security_association import ChildSa, IkeSa
@@ -29,15 +30,8 @@ def ike_keys_of(ike_sa: IkeSa) -> IkeKeys:
     )
 
 
-def child_keys_of(ike_sa: IkeSa, child: ChildSa) -> ChildKeys:
-    """Derive the keys of a CHILD_SA.
-
-    Args:
-        ike_sa: the IKE_SA under which the CHILD_SA was negotiated.
-
-    Raises:
-        CallerError: a transform is unsupported or a length is invalid.
-    """
+def sk_d_of(ike_sa: IkeSa) -> Secret:
+    """Derive only the key from which the keys of CHILD_SAs follow. Raises CallerError."""
     sk_d = ike_keymat(
         prf_key_bytes(ike_sa.prf),
         prf=ike_sa.prf,
@@ -48,8 +42,20 @@ def child_keys_of(ike_sa: IkeSa, child: ChildSa) -> ChildKeys:
         old_prf=ike_sa.old_prf,
         additional_secrets=ike_sa.additional_secrets or b"",
     )
+    return Secret(sk_d)
+
+
+def child_keys_of(ike_sa: IkeSa, child: ChildSa) -> ChildKeys:
+    """Derive the keys of a CHILD_SA.
+
+    Args:
+        ike_sa: the IKE_SA under which the CHILD_SA was negotiated.
+
+    Raises:
+        CallerError: a transform is unsupported or a length is invalid.
+    """
     return derive_child_keys(
-        sk_d=sk_d,
+        sk_d=sk_d_of(ike_sa),
         prf=ike_sa.prf,
         encryption=child.encryption,
         encryption_key_bits=child.encryption_key_bits,

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NoReturn
 
+from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import Operation
@@ -12,11 +14,12 @@ from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavail
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
 from sim.host import Host
-from sim.ike_daemon import DaemonSession
+from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.install.kernel_adapter import ask_kernel
 from sim.install.steps import Steps
 
 _DOWN = "the IKE daemon is down"
+_STALLED = "the IKE daemon does not read its requests"
 _NOT_HELD = "the IKE daemon does not have the client"
 
 
@@ -28,6 +31,7 @@ class SimulatedIkeAdapter:
         self._steps = steps
         self._changed_unseen: list[DaemonSession] = []
         """Adopted clients whose state is newer than their record."""
+        self._decoy_random = host.random_stream("decoys", host.boots)
 
     @property
     def heeds_expiry(self) -> bool:
@@ -50,14 +54,17 @@ class SimulatedIkeAdapter:
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Add passive sessions. As with charon, their SAs are usable at once and count from zero."""
-        await self._begin("import")
-        answers = tuple(map(self._import, clients))
+        await self._begin("import", late=partial(self._queue_imports, clients))
+        answers = tuple(self._import(each, self._boot) for each in clients)
         if None in answers:
             await self._steps.wait_for_import()
         return answers
 
     async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
-        await self._begin("activate")
+        await self._begin("activate", late=lambda daemon: daemon.submit(lambda: self._activate(clients)))
+        return self._activate(clients)
+
+    def _activate(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
         answers: list[Answer] = []
         for activation in clients:
             known = self._find(activation.client)
@@ -78,7 +85,10 @@ class SimulatedIkeAdapter:
         return tuple(answers)
 
     async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
-        await self._begin("forget")
+        await self._begin("forget", late=lambda daemon: daemon.submit(lambda: self._forget(clients)))
+        return self._forget(clients)
+
+    def _forget(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
         answers: list[Answer] = []
         for known in map(self._find, clients):
             answers.append(ClientNotHeldError(_NOT_HELD) if known is None else None)
@@ -87,15 +97,16 @@ class SimulatedIkeAdapter:
         return tuple(answers)
 
     def may_install(self, client: ClientId) -> bool:
-        """False: a simulated IKE daemon queues no imports."""
-        return False
+        return self._is_behind
 
     async def discard_imports(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Confirm at once: a simulated IKE daemon queues no imports."""
-        return (None,) * len(clients)
+        """Only confirm: each late import is followed by its deletion."""
+        return (IkeDaemonUnavailableError(_STALLED) if self._is_behind else None,) * len(clients)
 
     async def discard_unknown_imports(self) -> None:
-        """Do nothing: a simulated IKE daemon queues no imports."""
+        if self._is_behind:
+            raise IkeDaemonUnavailableError(_STALLED)
+        self._drop_unfinished_imports()
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
         await self._begin("adopt")
@@ -113,9 +124,7 @@ class SimulatedIkeAdapter:
             known.untold_spis -= {child.inbound_spi for child in each.state.children}
             if known.state != each.state:
                 self._changed_unseen.append(known)
-        for known in tuple(daemon or ()):
-            if self._is_unfinished_import(known):
-                self._drop(known)
+        self._drop_unfinished_imports()
         return tuple(held)
 
     def report_after_adoption(self) -> None:
@@ -154,15 +163,44 @@ class SimulatedIkeAdapter:
     def _is_unfinished_import(self, known: DaemonSession) -> bool:
         return known.session.is_passive and known.follower != self._boot
 
-    def _import(self, each: ImportClient) -> Answer:
+    @property
+    def _is_behind(self) -> bool:
+        return self._host.ike_daemon is not None and self._host.ike_daemon.is_behind
+
+    def _drop_unfinished_imports(self) -> None:
+        for known in tuple(self._host.ike_daemon or ()):
+            if self._is_unfinished_import(known):
+                self._drop(known)
+
+    def _queue_imports(self, clients: Sequence[ImportClient], daemon: SimulatedIkeDaemon) -> None:
+        """Let imports run late, with traffic. They are deleted again only if this instance still runs."""
+        host, process, boot = self._host, self._host.process, self._boot
+
+        def run_late(each: ImportClient) -> None:
+            host.note("late import")
+            self._import(each, boot)
+            if host.step_faults.send_traffic is not None:
+                host.step_faults.send_traffic(each.state)
+
+        for each in clients:
+            daemon.submit(partial(run_late, each))
+        daemon.submit(lambda: host.process is process and self._forget([each.client for each in clients]))
+
+    def _import(self, each: ImportClient, boot: BootId) -> Answer:
         host, daemon = self._host, self._host.ike_daemon
         if daemon is None:
             return IkeDaemonUnavailableError(_DOWN)
         if (present := daemon.find_by_ike_sas(each.state)) is not None:
             # An import begins by deleting what the IKE daemon has of the same IKE_SAs.
             self._drop(present)
-        daemon.import_client(each.client, each.state, is_passive=True, follower=self._boot)
-        answers = ask_kernel(host, Operation.ADD_SAS, host.kernel.add_sas, client_sas(each.state))
+        known = daemon.import_client(each.client, each.state, is_passive=True, follower=boot)
+        state = each.state
+        if each.with_decoy_keys:
+            state = with_decoy_keys(state, self._decoy_random.randbytes)
+        answers = ask_kernel(host, Operation.ADD_SAS, host.kernel.add_sas, client_sas(state))
+        if each.with_decoy_keys and any(answers):
+            # Like charon, this also deletes an SA that was in the way.
+            self._drop(known)
         return next((IkeDaemonError(str(answer)) for answer in answers if answer is not None), None)
 
     def _drop(self, known: DaemonSession) -> None:
@@ -181,6 +219,11 @@ class SimulatedIkeAdapter:
             raise IkeDaemonError(_NOT_HELD)
         return known
 
-    async def _begin(self, request: str) -> None:
+    async def _begin(self, request: str, *, late: Callable[[SimulatedIkeDaemon], None] | None = None) -> None:
+        """Take a step. It fails if the daemon is stalled, and `late` then queues what was already sent."""
         if not await self._steps.begin(request):
             raise IkeDaemonUnavailableError(f"{request}: injected failure")
+        if (daemon := self._host.ike_daemon) is not None and daemon.is_behind:
+            if late is not None:
+                late(daemon)
+            raise IkeDaemonUnavailableError(_STALLED)

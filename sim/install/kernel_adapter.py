@@ -6,6 +6,7 @@ import errno
 from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn, TypeVar
 
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -66,6 +67,13 @@ class SimulatedKernelAdapter:
 
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         return await self._change(Operation.ADD_SAS, self._kernel.add_sas, sas)
+
+    async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        return await self._change(Operation.REPLACE_SAS, self._kernel.replace_sas, sas)
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        await self._begin("read keys")
+        return self._kernel.find_decoys(keys)
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._change(Operation.DELETE_SAS, self._kernel.delete_sas, ids)

@@ -19,6 +19,7 @@ from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.install.client_keeper import ClientKeeper
 from gossipsa.backends.install.client_parts import inbound_id, outbound_id
 from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -148,6 +149,14 @@ class RecordingKernel:
 
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         return await self._record("add_sas", self.sad.add_sas, sas)  # type: ignore[no-any-return]
+
+    async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        return await self._record("replace_sas", self.sad.replace_sas, sas)  # type: ignore[no-any-return]
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        self.send_traffic()
+        await trio.lowlevel.checkpoint()
+        return self.sad.find_decoys(keys)
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._record("delete_sas", self.sad.delete_sas, ids)  # type: ignore[no-any-return]

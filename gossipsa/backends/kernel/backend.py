@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     # Needed only for the channel types. The simulator imports this module and must not need trio.
     import trio
 
+    from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
+
 UNLIMITED_PACKETS = 2**64 - 1
 """XFRM_INF: no limit."""
 
@@ -186,6 +188,19 @@ class Kernel(Protocol):
     async def set_packet_limits(self, changes: Sequence[SetPacketLimit]) -> tuple[Answer, ...]: ...
 
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]: ...
+
+    async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        """Replace existing SAs, each with one message that has its real key, numbers and packet limit.
+
+        Everything else stays as the IKE daemon chose it. If an SA already has the real key, the rules of
+        `SetNumbers` apply. Outbound traffic must be blocked, because each SA is briefly absent.
+
+        No message is sent twice, and the caller must not repeat one: after a failure or a cancellation the SA
+        may be unchanged, absent or replaced, so its range of numbers is spent.
+        """
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        """Return those of the SAs that exist with another key. Raises KernelError."""
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         """Delete SAs. An SA that is already gone counts as deleted."""

@@ -6,10 +6,12 @@ answers their IKE requests, so they cannot be rekeyed.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 
 import trio
 
+from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import (
     ActivateIkeSa,
     Answer,
@@ -88,6 +90,10 @@ class DirectInstall:
         return (None,) * len(clients)
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
+        # As in charon, an import replaces what an earlier one has installed.
+        again = [each.client for each in clients if each.with_decoy_keys and each.client in self._sas]
+        if again:
+            await self.forget_clients(again)
         answers: list[Answer] = []
         for start in range(0, len(clients), _AT_ONCE):
             answers += await self._install(clients[start : start + _AT_ONCE])
@@ -171,7 +177,8 @@ class DirectInstall:
         wanted: list[tuple[NewSa, ...]] = []
         for client in clients:
             try:
-                wanted.append(client_sas(client.state))
+                state = with_decoy_keys(client.state, os.urandom) if client.with_decoy_keys else client.state
+                wanted.append(client_sas(state))
                 answers.append(None)
             except GossipsaError as error:
                 wanted.append(())

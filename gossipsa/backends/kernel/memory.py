@@ -20,6 +20,7 @@ from socket import AF_INET, AF_INET6, SOCK_DGRAM
 import msgspec
 import trio
 
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -118,6 +119,13 @@ class MemoryKernel:
 
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         return await self._done(self.sad.add_sas(sas))
+
+    async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        return await self._done(self.sad.replace_sas(sas))
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.find_decoys(keys)
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._done(self.sad.delete_sas(ids))

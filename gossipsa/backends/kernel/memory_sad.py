@@ -23,6 +23,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     Answer,
@@ -41,7 +42,7 @@ from gossipsa.backends.kernel.network_index import NetworkIndex
 from gossipsa.backends.kernel.number_setting import check_numbers, merge_window, sequence_max
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, host_prefix
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ipsec.cipher_suite import CipherInputError, UnsupportedTransformError
 from gossipsa.ipsec.esp import EspCipher, EspKeys, EspPacketError
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
@@ -71,6 +72,7 @@ class Operation(Enum):
     DELETE_OUTBOUND_POLICIES = "delete policies"
     ADD_ROUTES = "add route"
     DELETE_ROUTES = "delete route"
+    REPLACE_SAS = "replace SA"
 
 
 class InboundDrop(Enum):
@@ -115,6 +117,10 @@ class _Sa(msgspec.Struct, kw_only=True, gc=False):
     soft: int = UNLIMITED_PACKETS
     is_dying: bool = False
     is_used: bool = False
+
+    @property
+    def keys(self) -> bytes:
+        return self.new.encryption_key + self.new.integrity_key
 
     def to_kernel_sa(self) -> KernelSa:
         return KernelSa(
@@ -172,6 +178,12 @@ class MemorySad:
 
     def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         return self._each(Operation.ADD_SAS, sas, self._add)
+
+    def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        return self._each(Operation.REPLACE_SAS, sas, self._replace)
+
+    def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        return tuple(key.id for key in keys if (sa := self._sas.get(key.id)) and not key.matches(sa.keys))
 
     def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return self._each(Operation.DELETE_SAS, ids, self._delete)
@@ -335,20 +347,7 @@ class MemorySad:
             raise KernelError(
                 f"SA {new.id.spi:08x} to {new.id.destination} already exists", errno=errno.EEXIST
             )
-        keys = EspKeys(
-            encryption=new.encryption,
-            integrity=new.integrity,
-            encryption_key=new.encryption_key,
-            integrity_key=new.integrity_key,
-        )
-        try:
-            if len(new.integrity_key) != keys.suite.integrity_key_bytes:
-                raise CipherInputError("integrity key has a wrong length")
-            cipher = EspCipher(keys, extended=new.esn)
-        except UnsupportedTransformError as error:
-            raise KernelError(str(error), errno=errno.EOPNOTSUPP) from error
-        except CipherInputError as error:
-            raise KernelError(str(error), errno=errno.EINVAL) from error
+        cipher = _cipher_of(new)
         window = ReplayWindow(window_packets=self._window_packets, extended=new.esn)
         if new.sent or new.received:
             check_numbers(
@@ -367,6 +366,22 @@ class MemorySad:
         )
         for network in sa.towards:
             self._policies.setdefault(network, []).append(new.id)
+
+    def _replace(self, keyed: KeyedSa) -> None:
+        """Change the SA in place: on Linux, too, a replacement leaves the policies as they are."""
+        sa = self._find(keyed.id)
+        keys, split = keyed.key.derive(len(sa.keys)), len(sa.new.encryption_key)
+        check_numbers(keyed.numbers, kernel_sent=sa.sent if keys == sa.keys else 0, esn=sa.new.esn)
+        if keys != sa.keys:
+            sa.new = msgspec.structs.replace(
+                sa.new, encryption_key=Secret(keys[:split]), integrity_key=Secret(keys[split:])
+            )
+            sa.cipher, sa.sent = _cipher_of(sa.new), 0
+            sa.window = ReplayWindow(window_packets=self._window_packets, extended=sa.new.esn)
+        sa.is_used = False
+        self._set_numbers(keyed.numbers)
+        if keyed.limit is not None:
+            self._set_packet_limit(keyed.limit)
 
     def _set_numbers(self, change: SetNumbers) -> None:
         sa = self._find(change.id)
@@ -451,3 +466,20 @@ class MemorySad:
             return self._random_bytes(iv_bytes)
         # RFC 4106 section 3.1 allows any unique IV. Other gateways with this key use other sequence numbers.
         return sa.sent.to_bytes(iv_bytes, "big")
+
+
+def _cipher_of(new: NewSa) -> EspCipher:
+    keys = EspKeys(
+        encryption=new.encryption,
+        integrity=new.integrity,
+        encryption_key=new.encryption_key,
+        integrity_key=new.integrity_key,
+    )
+    try:
+        if len(new.integrity_key) != keys.suite.integrity_key_bytes:
+            raise CipherInputError("integrity key has a wrong length")
+        return EspCipher(keys, extended=new.esn)
+    except UnsupportedTransformError as error:
+        raise KernelError(str(error), errno=errno.EOPNOTSUPP) from error
+    except CipherInputError as error:
+        raise KernelError(str(error), errno=errno.EINVAL) from error

@@ -212,7 +212,7 @@ class Charon:
                     self._passive.add(clients[number].client)
                 if answer is not None:
                     self._table.forget(clients[number].client)
-                if isinstance(answer, CharonUnavailableError):
+                if isinstance(answer, CharonUnavailableError) or (answer and clients[number].with_decoy_keys):
                     # charon may already have the import queued, and install it when it resumes.
                     self._follower.owe(delete_messages(clients[number].state))
         self._report("import", answers)
@@ -297,12 +297,12 @@ class Charon:
                 for state in held.values()
                 for message in (*self._pools.leave_marked(state), *delete_messages(state))
             ]
+            self._follower.owe(messages)
             try:
-                await self._delete(messages, self._follower.session)
+                await self._follower.send_owed(self._follower.session.wire_formats)
             except CharonUnavailableError as error:
                 if self._follower.is_up:
                     return (error,) * len(clients)
-                self._follower.owe(messages)
                 held.clear()
         return tuple(
             None if client in held else ClientNotHeldError("charon does not have the client")
@@ -468,9 +468,13 @@ class Charon:
             session = self._follower.session
             wanted = {sa.connection for state in states for sa in state.ike_sas}
             connections = await self._loaded_connections(session, wanted)
+            await self._follower.send_owed(session.wire_formats)
             self._sent.update(each.client for each in clients)
             return await self._importer.install(
-                states, means=self._means(session, connections), listing=session.listing
+                states,
+                means=self._means(session, connections),
+                listing=session.listing,
+                decoys={number for number, each in enumerate(clients) if each.with_decoy_keys},
             )
         except IkeDaemonError as error:
             return (error,) * len(states)

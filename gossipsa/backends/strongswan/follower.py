@@ -9,7 +9,8 @@ from __future__ import annotations
 import logging
 import math
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import trio
@@ -63,6 +64,7 @@ from gossipsa.ipsec.security_association import IkeSpis, Uncarried
 
 logger = logging.getLogger(__name__)
 
+_OWED_RETRY_S = 0.5
 CLIENTS_A_TURN = 512
 """How many of charon's clients to process before yielding to other tasks: about 3 ms of work."""
 
@@ -179,6 +181,7 @@ class CharonFollower:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.outbox.pump)
             nursery.start_soon(self._follow_messages)
+            nursery.start_soon(self._retry_owed)
             nursery.start_soon(self._follow_charon)
             nursery.start_soon(self._expire)
             nursery.start_soon(self.ikev1.run)
@@ -236,9 +239,23 @@ class CharonFollower:
         self._resync_wanted.set()
 
     def owe(self, messages: Iterable[HaMessage]) -> None:
-        """If charon is unreachable, keep the messages and send them when the same process responds again."""
-        if not self.is_up:
-            self._owed += messages
+        """Keep idempotent messages until the present charon process has read them, or has ended."""
+        self._owed += messages
+
+    async def send_owed(self, wire_formats: Sequence[WireFormat]) -> None:
+        """Send the messages that `owe` has kept. Raises CharonUnavailableError."""
+        while owed := self._owed[:]:
+            await self.sender.send_until_read(encode_in_each(owed, wire_formats))
+            if self._owed[: len(owed)] == owed:
+                del self._owed[: len(owed)]
+
+    async def _retry_owed(self) -> None:
+        while True:
+            await trio.sleep(_OWED_RETRY_S)
+            if self._owed:
+                async with self.changing:
+                    with suppress(CharonUnavailableError):
+                        await self.send_owed(self.session.wire_formats)
 
     def _warn_sparingly(self, what: str, *, times: int = 1) -> None:
         """Log a recurring warning on its first occurrence, and whenever its count has doubled."""
@@ -464,10 +481,8 @@ class CharonFollower:
         if refusal := self.peer.refusal():
             logger.warning("the HA link is not used, so no client can fail over: %s", refusal)
         self.sender.is_heard = True
-        while resumed and self._owed:
-            owed = tuple(self._owed)
-            await self.sender.send_until_read(encode_in_each(owed, wire_formats))
-            del self._owed[: len(owed)]
+        if resumed:
+            await self.send_owed(wire_formats)
         # No `await` from here on: other tasks must see `_last_process` and the session change together.
         if not resumed:
             for client in self._from_dead_charon:

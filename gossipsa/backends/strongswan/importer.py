@@ -11,15 +11,19 @@ entries for one IKE_SA, and the failure of the second would remove the kernel SA
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+import os
+from collections.abc import Container, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 import trio
 
+from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import Answer
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.ha_codec import encode_in_each
 from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
 from gossipsa.backends.strongswan.import_datagrams import ImportDatagrams, import_datagrams
+from gossipsa.backends.strongswan.import_plan import delete_messages
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, ListedIkeSa
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
@@ -39,7 +43,17 @@ class _Prepared:
     number: int
     """The client's index in the batch."""
     state: ClientState
+    is_decoy: bool
     datagrams: ImportDatagrams
+
+
+def _prepare(number: int, state: ClientState, means: CharonMeans, *, is_decoy: bool) -> _Prepared:
+    sent = with_decoy_keys(state, os.urandom) if is_decoy else state
+    datagrams = import_datagrams(sent, means.formats, bytes_max=means.message_bytes_max)
+    if len(sent.ike_sas) < len(state.ike_sas):
+        # charon may still have the client under a former IKE_SA.
+        datagrams = replace(datagrams, deletes=tuple(encode_in_each(delete_messages(state), means.formats)))
+    return _Prepared(number=number, state=state, is_decoy=is_decoy, datagrams=datagrams)
 
 
 class Importer:
@@ -54,22 +68,26 @@ class Importer:
         *,
         means: CharonMeans,
         listing: CharonListing,
+        decoys: Container[int] = (),
     ) -> tuple[Answer, ...]:
-        """Import clients as passive IKE_SAs. Each state must already have this gateway's local address."""
+        """Import clients as passive IKE_SAs. Each state must already have this gateway's local address.
+
+        Args:
+            decoys: the indexes of the clients that get decoy keys.
+        """
         answers: list[Answer] = [None] * len(states)
         prepared = []
         for number, state in enumerate(states):
             try:
                 check_client(state, means)
-                datagrams = import_datagrams(state, means.formats, bytes_max=means.message_bytes_max)
-                prepared.append(_Prepared(number=number, state=state, datagrams=datagrams))
+                prepared.append(_prepare(number, state, means, is_decoy=number in decoys))
             except CharonRefusedError as error:
                 answers[number] = error
         done = 0
         all_read = True
         try:
             for chunk in _chunks(prepared):
-                all_read &= await self._install_chunk(chunk, listing)
+                all_read &= await self._install_chunk(chunk, means, listing)
                 done += len(chunk)
         except CharonUnavailableError as error:
             for client in prepared[done:]:
@@ -77,7 +95,9 @@ class Importer:
         await self._verify(prepared[:done], answers, listing, all_read=all_read)
         return tuple(answers)
 
-    async def _install_chunk(self, chunk: Sequence[_Prepared], listing: CharonListing) -> bool:
+    async def _install_chunk(
+        self, chunk: Sequence[_Prepared], means: CharonMeans, listing: CharonListing
+    ) -> bool:
         """Send a few clients; return whether charon is known to have read everything."""
         for attempt in range(_TRIES_MAX):
             delivery = await self._send_stages(chunk, listing)
@@ -88,6 +108,8 @@ class Importer:
                 len(chunk),
                 attempt + 1,
             )
+            # Each attempt counts from zero, so it needs new decoy keys.
+            chunk = [_prepare(each.number, each.state, means, is_decoy=each.is_decoy) for each in chunk]
         raise CharonUnavailableError("charon's HA receive buffer is full")
 
     async def _send_stages(self, chunk: Sequence[_Prepared], listing: CharonListing) -> HaDelivery:

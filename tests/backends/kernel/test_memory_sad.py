@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, S
 from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket, Operation
 from gossipsa.identifiers import Endpoint, Secret
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, cbc_sa, gcm_sa, selector
+from tests.backends.kernel.test_decoys import in_range
 
 OUT = SaId(0x1000, CLIENT)
 IN = SaId(0x2000, GATEWAY)
@@ -161,6 +162,7 @@ OPERATIONS = {
         [SetPacketLimit(id=OUT, soft=9, hard=9)] * 2
     ),
     Operation.ADD_SAS: lambda sad: sad.add_sas([gcm_sa(0x1001)] * 2),
+    Operation.REPLACE_SAS: lambda sad: sad.replace_sas([in_range(9, sa_id=OUT)] * 2),
     Operation.DELETE_SAS: lambda sad: sad.delete_sas([OUT, OUT]),
     Operation.BLOCK_OUTBOUND: lambda sad: sad.block_outbound([OutboundBlock(TO_INNER)] * 2),
     Operation.UNBLOCK_OUTBOUND: lambda sad: sad.unblock_outbound([OutboundBlock(TO_INNER)] * 2),

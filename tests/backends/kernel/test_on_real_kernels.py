@@ -20,6 +20,7 @@ from tests.lab.kernel import KernelUnavailableError, run_job
 REPOSITORY = Path(__file__).resolve().parents[3]
 TESTS = [
     "tests/backends/kernel/test_contract.py",
+    "tests/backends/kernel/test_decoys.py",
     "tests/backends/kernel/xfrm/test_real_policies.py",
     "tests/backends/kernel/xfrm/test_real_route_metrics.py",
     "tests/backends/kernel/xfrm/test_real_guard_tables.py",

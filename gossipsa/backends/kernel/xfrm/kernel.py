@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 import trio
 
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -198,6 +199,12 @@ class XfrmKernel:
 
     async def add_sas(self, sas: Sequence[NewSa]) -> tuple[Answer, ...]:
         return await self._associations.add(sas)
+
+    async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        return await self._associations.replace(sas)
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        return await self._associations.find_decoys(keys)
 
     async def delete_sas(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._associations.delete(ids)

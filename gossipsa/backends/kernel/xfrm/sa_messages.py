@@ -67,11 +67,7 @@ def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:
     info = record.info
     check_numbering(record)
     check_numbers(change, kernel_sent=record.sent, esn=bool(info.flags & STATE_ESN))
-    attributes: list[tuple[str, Any]] = []
-    if isinstance(record.replay, ReplayStateEsn):
-        attributes.append(("XFRMA_REPLAY_ESN_VAL", _replay_esn_after(change, record.replay, info.flags)))
-    else:
-        attributes.append(("XFRMA_REPLAY_VAL", _replay_after(change, record.replay)))
+    attributes: list[tuple[str, Any]] = [replay_attribute(change, record)]
     if change.sent is not None:
         # The kernel copies all four fields, and a wrong add time would make the SA expire.
         current = LifetimeCurrent(info.current_bytes, change.sent, info.add_time_s, info.use_time_s)
@@ -86,6 +82,13 @@ def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:
         reqid=info.reqid,
     )
     return encode(XfrmMessageType.NEWAE, body, attributes, flags=NLM_F_REPLACE)
+
+
+def replay_attribute(change: SetNumbers, record: SaRecord) -> tuple[str, ReplayState | ReplayStateEsn]:
+    """Return the attribute with an SA's replay state after a change."""
+    if isinstance(record.replay, ReplayStateEsn):
+        return "XFRMA_REPLAY_ESN_VAL", _replay_esn_after(change, record.replay, record.info.flags)
+    return "XFRMA_REPLAY_VAL", _replay_after(change, record.replay)
 
 
 def _replay_esn_after(change: SetNumbers, replay: ReplayStateEsn, flags: int) -> ReplayStateEsn:

@@ -12,7 +12,9 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm._sa_copies import SaCopy, decode_sa_copy, encode_replacement
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.pacing import paced
@@ -30,11 +32,13 @@ from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier, decode_carr
 from gossipsa.backends.kernel.xfrm.uapi import Mark, UserSaId, XfrmMessageType
 from gossipsa.errors import KernelError
 
-T = TypeVar("T", KernelSa, SaRecord, Carrier)
+T = TypeVar("T", KernelSa, SaRecord, SaCopy, Carrier)
 
 _MARKS_LAST_S = 0.25
 """How long a listing of marks stays valid, so that polling for SAs does not dump the SAD each time."""
 _USUAL_MARKS_MAX = 4
+_REPLACED_AT_ONCE = 32
+"""These fit into one datagram, so that no other program's request comes between a DELSA and its NEWSA."""
 _RENEWAL_SHARE = 0.2
 """The share of its allowance after which an SA's limits are renewed."""
 
@@ -152,7 +156,7 @@ class SecurityAssociations:
             async for fence, record in paced(zip(fences, records, strict=True)):
                 if isinstance(record, NetlinkRefusal):
                     if record.errno == errno.ESRCH:
-                        del self._fences[fence.id]
+                        self._fences.pop(fence.id, None)
                     continue
                 used.append(used_part(fence, record))
                 if used[-1] > _RENEWAL_SHARE:
@@ -175,10 +179,51 @@ class SecurityAssociations:
             answers.try_to_encode(index, encode_one, sa)
         return await answers.execute(self._requests)
 
+    async def replace(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
+        """Delete each SA and add it again, because UPDSA cannot change keys. See `Kernel.replace_sas`."""
+        answers: list[Answer] = []
+        async with self._changing:
+            found = await self._look_up([sa.id for sa in sas], decode_sa_copy)
+            for start in range(0, len(sas), _REPLACED_AT_ONCE):
+                end = start + _REPLACED_AT_ONCE
+                answers += await self._replace(sas[start:end], found[start:end])
+        return tuple(answers)
+
+    async def _replace(
+        self, sas: Sequence[KeyedSa], found: Sequence[SaCopy | NetlinkRefusal]
+    ) -> tuple[Answer, ...]:
+        answers = _Answers([f"cannot set the keys of {describe(sa.id)}" for sa in sas])
+        fences = {}
+        for index, (sa, present) in enumerate(zip(sas, found, strict=True)):
+            if isinstance(present, NetlinkRefusal):
+                answers.refuse(index, present)
+                continue
+            answers.try_to_encode(index, encode_replacement, sa, present)
+            if answers.answers[index] is None:
+                deletion = self._request(XfrmMessageType.DELSA, sa.id, present.record.mark)
+                answers.messages.insert(-1, (index, deletion))
+                # Until the kernel has confirmed, it is unknown which range a renewal would extend.
+                self._fences.pop(sa.id, None)
+                if sa.limit is not None and not sa.limit.keeps_lower and may_segment(present.record):
+                    fences[index] = sa.limit
+        results = await answers.execute(self._requests)
+        for index, fence in fences.items():
+            if results[index] is None:
+                self._fences[fence.id] = fence
+                self.has_fences.set()
+        return results
+
+    async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
+        """Return those of the SAs that exist with another key. Raises KernelError."""
+        by_id = {key.id: key for key in keys}
+        found = _present(await self._look_up(tuple(by_id), decode_sa_copy))
+        return tuple([sa.record.id async for sa in paced(found) if sa.is_decoy_for(by_id[sa.record.id])])
+
     async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
         for sa_id in ids:
             self._added.pop(sa_id, None)
+            self._fences.pop(sa_id, None)
 
         async def delete_some(indexes: Iterable[int], mark: Mark | None = None) -> list[int]:
             """Delete the SAs at these indexes, and return the indexes that were not found."""
