@@ -15,6 +15,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
 
+from gossipsa import _retired_members
 from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
 
 _PREFIX = "gossipsa."
@@ -70,7 +71,7 @@ class _OldModule(ModuleType):
 
     def __dir__(self) -> list[str]:
         old = self.__name__.removeprefix(_PREFIX)
-        names = (*dir(import_module(_PREFIX + _CURRENT[old])), *RENAMED.get(old, ()))
+        names = (*dir(import_module(_PREFIX + _CURRENT[old])), *RENAMED.get(old, ()), *vars(self))
         return sorted({name for name in names if not name.startswith("__")})
 
 
@@ -83,15 +84,24 @@ class _OldPathImporter:
         old = name.removeprefix(_PREFIX)
         if old == name:
             return None
-        if old not in _CURRENT:
-            retired = PathFinder.find_spec(name, [os.path.join(_RETIRED, *old.split(".")[:-1])])
-            # A directory without `__init__.py` only holds the retired modules of a current package.
-            return retired if retired and retired.origin else None
-        # The base class `importlib.abc.Loader` is optional, and slow to import.
-        return ModuleSpec(name, self, is_package=old in _PACKAGES)  # type: ignore[arg-type]
+        if old in _CURRENT:
+            # The base class `importlib.abc.Loader` is optional, and slow to import.
+            return ModuleSpec(name, self, is_package=old in _PACKAGES)  # type: ignore[arg-type]
+        spec = PathFinder.find_spec(name, [os.path.join(_RETIRED, *old.split(".")[:-1])])
+        # A directory without `__init__.py` only holds the retired modules of a current package.
+        if spec is None or spec.origin is None:
+            spec = PathFinder.find_spec(name, path)
+        if spec and spec.origin and spec.origin.endswith(".py") and _retired_members.exist(name):
+            spec.loader = _retired_members.Loader(name, spec.origin)
+        return spec
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         return _OldModule(spec.name)
 
     def exec_module(self, module: ModuleType) -> None:
         module.__doc__ = import_module(_PREFIX + _CURRENT[module.__name__.removeprefix(_PREFIX)]).__doc__
+        if _retired_members.exist(module.__name__):
+            # Under an old path, a retired name replaces the current one.
+            retired = _retired_members.load(module.__name__)
+            for name in _retired_members.names(module.__name__):
+                setattr(module, name, getattr(retired, name))
