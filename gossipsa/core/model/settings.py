@@ -5,6 +5,8 @@ The first paragraph of each field's docstring is its description in docs/referen
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 import msgspec
 
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -71,6 +73,9 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     Raises:
         ConfigurationError: a value out of its bounds.
     """
+
+    _cookie_confirms_redirect: ClassVar[bool] = False
+    """Not a setting. True for drivers of version 0.1.0, where a response needed no NAT detection payloads."""
 
     ike_probe_interval_ns: int = 60 * _MS
     """The time between liveness probes to the IKE daemon of a suspected gateway; 50 ms to 10 s. Keep it well
