@@ -18,6 +18,7 @@ import time
 
 from sim.addresses.campaign import draw_service_schedule
 from sim.campaign import campaign, shrink_seed
+from sim.fault_kinds import as_shipped
 from sim.kept import draw_near_kept, kept_schedules, look_through
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
@@ -159,7 +160,7 @@ def _run_speed(options: argparse.Namespace) -> int:
 
 
 def _run_replay(options: argparse.Namespace) -> int:
-    schedule: Schedule = options.schedule
+    schedule = as_shipped(options.schedule)
     if options.shrink:
         violation = run_schedule(schedule, options.seed).violation
         if violation is not None:

@@ -6,13 +6,15 @@ import gc
 import multiprocessing
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from sim.fates import Fate, summarise
 from sim.marks import watched
+from sim.scenarios.scenario import with_fates
 from sim.schedule import Schedule
 from sim.shrink import shrink
 from sim.standard import draw_schedule, run_schedule
@@ -33,6 +35,8 @@ class Result:
     """The name of the checker that found a violation, if any."""
     violation: str
     reproduction: str
+    fates: Mapping[str, Fate]
+    """By client. Empty after a violation, which cuts the run short."""
 
 
 @contextmanager
@@ -53,13 +57,14 @@ Draw = Callable[[int], Schedule]
 def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = None) -> Result:
     """Draws and runs the schedule of a seed."""
     with _no_garbage_looked_for(), watched((), without=without):
-        outcome = run_schedule(draw(seed), seed)
+        outcome = with_fates(run_schedule(draw(seed), seed))
     return Result(
         seed=seed,
         simulated_ns=outcome.cluster.clock.now_ns,
         checker=outcome.violation.checker if outcome.violation is not None else None,
         violation=str(outcome.violation or ""),
         reproduction=outcome.reproduction,
+        fates=outcome.fates,
     )
 
 
@@ -128,9 +133,13 @@ def campaign(
     started_s = time.monotonic()
     count = simulated_ns = 0
     failed: list[Result] = []
+    fates: list[Fate] = []
     for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
         count += 1
         simulated_ns += result.simulated_ns
+        fates += result.fates.values()
+        if broken := [f"{name}: {fate}" for name, fate in result.fates.items() if fate.is_broken]:
+            say(f"seed {result.seed} BROKEN {', '.join(broken)}\n  again: {result.reproduction}")
         if result.checker is not None:
             failed.append(result)
             say(f"seed {result.seed} VIOLATED {result.violation}\n  again: {result.reproduction}")
@@ -140,6 +149,7 @@ def campaign(
         f"standard campaign: {count} seeds, {len(failed)} violations, {took_s:.1f} s on {jobs} of "
         f"{os.cpu_count()} cores, {simulated_ns / SECOND_NS:.0f} s simulated ({speed:.0f} a second)"
     )
+    say(summarise(fates) + (", without those of the failed seeds" if failed else ""))
     failed.sort(key=lambda result: result.seed)
     for result in failed[:shrunk_max]:
         with watched((), without=without):

@@ -162,6 +162,8 @@ class Cluster:
             zone = f"z{number % _ZONES}" if settings.gateways > _ZONES else host.name
             host.enrolment = self.authority.enrol(host.name, zone=zone)
         self.connections = 0
+        self.reconnected: set[str] = set()
+        """The clients that have replaced their first connection."""
         self._speaks: Host | None = None
         """The sender of the ESP packet that is being delivered to a client."""
         self._roams = 0
@@ -192,11 +194,17 @@ class Cluster:
         """Advance the virtual time. Raises Violation."""
         self.clock.run_until(self.clock.now_ns + duration_ns)
 
+    def stop_watching(self) -> None:
+        """Detach all checkers and other watchers."""
+        self.watchers.clear()
+        self._observers.clear()
+
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         """Connect a client to a running gateway. A client that reconnects keeps its virtual IP."""
         assert gateway.ike_daemon is not None
         if name in self.clients:
             self.clients[name].leave()
+            self.reconnected.add(name)
         endpoint = Endpoint(IPv4Address("198.51.100.0") + number, IKE_PORT)
         habits = draw_habits(
             self.streams.stream(name, "habits"),
@@ -267,6 +275,10 @@ class Cluster:
     def can_be_at(self, client: Client, host: Host) -> bool:
         """Return False if the client uses a service address at which this host cannot serve it."""
         return True
+
+    def is_home(self, client: str, gateway: str) -> bool:
+        """Return whether failback leads the client to this gateway."""
+        return self.started_at[client] == gateway
 
     def address_holders(self) -> dict[str, list[str]]:
         """Return the holders of each service address."""

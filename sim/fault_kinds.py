@@ -31,6 +31,9 @@ _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
 _INTERRUPTIONS = ("kill", "charon", "crash", "stall", "fail")
 """What can interrupt a procedure: a failing request, or a fault of the kind with that name."""
 _COPIES_BESIDE_TICKETS = ("0", "1", "2")
+_OFF = "off"
+_SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)))
+"""The entries that make gateways behave like today's daemon."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -345,14 +348,32 @@ def import_delay_max_ns(schedule: Schedule) -> int:
 
 def _positive_argument(schedule: Schedule, kind: str, unit: str) -> int:
     text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == kind), None)
+    if text == _OFF:
+        return 0
     if text is not None and not (text.isdecimal() and int(text)):
-        raise ScheduleError(f"{kind} takes a positive number of {unit}, not {text!r}")
+        raise ScheduleError(f"{kind} takes a positive number of {unit} or {_OFF!r}, not {text!r}")
     return int(text or 0)
 
 
 def shares_lanes(schedule: Schedule) -> bool:
     """Return whether the schedule has a `share` entry, which enables rule R11."""
-    return any(fault.kind == "share" for fault in schedule.faults)
+    return any(fault.kind == "share" and fault.arguments != (_OFF,) for fault in schedule.faults)
+
+
+def as_shipped(schedule: Schedule) -> Schedule:
+    """Enable lane sharing and deferred imports, unless the schedule has its own entries for them."""
+    return _with_defaults(schedule, _SHIPPED)
+
+
+def for_replay(schedule: Schedule) -> Schedule:
+    """Return an equivalent schedule that `as_shipped` does not change."""
+    return _with_defaults(schedule, [Fault(0, entry.kind, (_OFF,)) for entry in _SHIPPED])
+
+
+def _with_defaults(schedule: Schedule, defaults: Sequence[Fault]) -> Schedule:
+    named = {fault.kind for fault in schedule.faults}
+    missing = (entry for entry in defaults if entry.kind not in named)
+    return Schedule(schedule.gateways, schedule.clients, (*schedule.faults, *missing))
 
 
 def quirks_of(schedule: Schedule) -> tuple[tuple[str, Quirk], ...]:

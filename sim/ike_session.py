@@ -148,11 +148,13 @@ class IkeSession:
     def check_peer(self) -> None:
         """Send an empty INFORMATIONAL request, unless another request is in flight."""
         if self._in_flight is None:
-            self._ask(
-                _Request(
-                    exchange=ExchangeType.INFORMATIONAL, build=lambda: (), complete=lambda _: self._report()
-                )
-            )
+            self.probe(self._report)
+
+    def probe(self, answered: Callable[[], None]) -> None:
+        """Queue an empty INFORMATIONAL request, and call `answered` on its response."""
+        self._ask(
+            _Request(exchange=ExchangeType.INFORMATIONAL, build=lambda: (), complete=lambda _: answered())
+        )
 
     def rekey_child(self, outbound_spi: int) -> None:
         """Rekey a CHILD_SA, if it still exists by then. Like charon, retry after a rekey collision."""

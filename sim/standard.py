@@ -20,6 +20,7 @@ from sim.fault_kinds import (
     copies_beside_tickets,
     draw_deferral,
     draw_fault,
+    for_replay,
     forwarding_slots,
     has_service_addresses,
     has_tracking,
@@ -54,6 +55,8 @@ _CLUSTER = ClusterSettings(
     swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS),
 )
 """The watch interval is longer than the profile's, whose extra pings would be a sixth of all events."""
+_PAIRS = 0.25
+"""The share of seeds with two gateways. The others have three to five."""
 _SITES_WITH_SEVERAL = 0.15
 """The share of seeds in which each pair of clients is two connections of one site."""
 _WITH_STEP_FAULTS = 0.5
@@ -85,6 +88,8 @@ def draw_schedule(seed: int) -> Schedule:
     """The schedule of a seed."""
     random = RandomStreams(seed).stream("schedule")
     gateways, clients = random.randrange(3, 6), random.randrange(2, 6)
+    if RandomStreams(seed).stream("pair").random() < _PAIRS:
+        gateways = 2
     names = [f"g{number}" for number in range(1, gateways + 1)]
     peers = [f"c{number}" for number in range(1, clients + 1)]
     kinds = list(KINDS)
@@ -151,7 +156,7 @@ def run_schedule(
         patience=_PATIENCE,
     )
     outcome = run(scenario, seed, copy_trace_to=copy_trace_to, **planted)
-    return replace(outcome, reproduction=f"python -m sim replay '{schedule}' --seed {seed}")
+    return replace(outcome, reproduction=f"python -m sim replay '{for_replay(schedule)}' --seed {seed}")
 
 
 def _draw_step_faults(seed: int, gateways: list[str], clients: list[str]) -> list[Fault]:

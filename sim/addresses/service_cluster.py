@@ -14,7 +14,6 @@ from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.addresses.paths import OPEN_NS
 from gossipsa.core.model.effects import AddressEffect, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
@@ -38,8 +37,6 @@ _STEP_MAX_NS = 20 * MILLISECOND_NS
 _PAUSED_NS = 5 * MILLISECOND_NS
 _REMOVED_NS = 200 * MILLISECOND_NS
 """SAs that were unblocked when their address left have sent a packet, or are removed, within this time."""
-_TURNING_NS = OPEN_NS + 200 * MILLISECOND_NS
-"""How long a path probe stays valid, plus the travel time of a redirect."""
 
 
 class ServiceHost(Host):
@@ -187,8 +184,6 @@ class ServiceCluster(Cluster):
         """By client: the gateway that it answered last."""
         self._askers: dict[tuple[bytes, int, int], set[str]] = {}
         """By IKE_SA, message ID and exchange: the gateways that sent such a request."""
-        self._sent_ns: dict[tuple[str, str], int] = {}
-        """By client and gateway: when the client last sent to a service address at that gateway."""
         self._answered: set[tuple[bytes, int, int]] = set()
         super().__init__(*arguments, **named)
 
@@ -230,13 +225,13 @@ class ServiceCluster(Cluster):
     def has_left_unnoticed(self, client: str, host: Host) -> bool:
         """Return whether the client has left the host in a way that the host could not know of.
 
-        The host's IKE daemon may then reuse a message ID through no fault of gossipsa. This is the case if
-        the client last confirmed another gateway, and the host has no record or cannot see that gateway. It
-        is also the case if the client's packets changed gateways between a redirect and its response.
+        The host's IKE daemon may then reuse a message ID, and delete its stale IKE_SA. That is harmless only
+        if the gateway that the client confirmed last still serves it. The host cannot know of that gateway if
+        it has no record, or cannot see the gateway.
         """
         other = self.hosts[self._served_by[client]]
-        if other is host:
-            return self._has_just_turned(client, host)
+        if other is host or not self.serves(other, self.clients[client]):
+            return False
         known = self.holders()[client].get(host.name)
         # A client that was just found in the IKE daemon has no complete record yet.
         has_record = known is not None and known.role == "owner" and bool(known.inbound_spis)
@@ -244,13 +239,6 @@ class ServiceCluster(Cluster):
             return True
         members = host.process.status().members
         return not any(member.name == other.name and member.state == "alive" for member in members)
-
-    def _has_just_turned(self, client: str, host: Host) -> bool:
-        """Return whether the client just sent to another holder, which may have redirected it."""
-        return any(
-            name == client and other != host.name and self.clock.now_ns - sent_ns <= _TURNING_NS
-            for (name, other), sent_ns in self._sent_ns.items()
-        )
 
     def _leads_to(self, node: str, address: IpAddress) -> ServiceHost | None:
         known = self._led_to.get((node, address))
@@ -287,6 +275,10 @@ class ServiceCluster(Cluster):
             return super().gateway_at(address, host)
         return self._leads_to(host.name, address)
 
+    def is_home(self, client: str, gateway: str) -> bool:
+        # The client may have connected to this gateway's address while another gateway held it.
+        return super().is_home(client, gateway) or self.clients[client].gateway == self.hosts[gateway].home
+
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
         if address not in SERVICE_NETWORK:
@@ -317,12 +309,6 @@ class ServiceCluster(Cluster):
         if is_asked and host.name != before and destination.address in SERVICE_NETWORK:
             self._came_to(client, host)
         super().hear_client(client, host, data, source, destination)
-
-    def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None:
-        host = self.hosts[self.host_at(to, client).name]
-        if to in host.has:
-            self._sent_ns[client.name, host.name] = self.clock.now_ns
-        super().send_from_client(client, data, to, is_ike=is_ike)
 
     def note_question(self, gateway: str, data: bytes) -> None:
         """Record the sender of an IKE request. Responses and IKE_SA_INIT are ignored."""

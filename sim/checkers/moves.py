@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import permutations
 
 from sim.checkers.checker import Checker, Patience
@@ -19,7 +20,11 @@ _ALL_STARTED_NS = 3 * SECOND_NS
 _ANSWER_NS = 100 * MILLISECOND_NS
 _QUESTIONS_NS = SECOND_NS
 """Liveness probes are sent within this time before a gateway's clients are moved."""
-_DRAINING_FAULTS = frozenset({"draining", *(f"{check}-broken" for check in CHECKS)})
+_SWITCHOVER_NS = 16 * SECOND_NS
+"""A switchover that has begun when its drain ends retransmits its redirect for at most this long."""
+_BROKEN_CHECKS = {
+    f"{check}-{word}": change for check in CHECKS for word, change in (("broken", 1), ("repaired", -1))
+}
 _LOSS_TOLERATED = 0.1
 """With more loss, every liveness probe to a running IKE daemon may be lost during one takeover."""
 
@@ -30,23 +35,42 @@ def _aftermath_ns(cluster: Cluster) -> int:
 
 
 class _PlannedMoves:
-    """Recognises planned moves: drains, moves back after a failed drain, and failback."""
+    """Recognises planned moves: out of a draining gateway, home by failback, and back after either failed."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._drained: set[str] = set()
+        self._broken: Counter[str] = Counter()
+        """By gateway: the number of its broken checks."""
+        self._ended_ns: dict[str, int] = {}
+        """By gateway: when a reason to drain last ended."""
+        self._planned: dict[str, ClientMoved] = {}
+        """By client: its last move, if that was planned."""
+        self.covers_last_move = False
 
     def observe(self, observation: Observation) -> None:
-        if isinstance(observation, FaultInjected) and observation.fault in _DRAINING_FAULTS:
-            self._drained.add(observation.node)
+        match observation:
+            case FaultInjected(fault=fault, node=node) if fault in _BROKEN_CHECKS:
+                self._broken[node] += _BROKEN_CHECKS[fault]
+                self._ended_ns[node] = self._cluster.clock.now_ns
+            case FaultInjected(fault="undrained", node=node):
+                self._ended_ns[node] = self._cluster.clock.now_ns
+            case ClientConnected(client=client):
+                self._planned.pop(client, None)
+            case ClientMoved(client=client):
+                before = self._planned.pop(client, None)
+                if self._drains(observation.source) or self._is_failback(observation):
+                    self._planned[client] = observation
+                is_reclaim = before is not None and before.source == observation.destination
+                self.covers_last_move = client in self._planned or is_reclaim
 
-    def covers(self, move: ClientMoved) -> bool:
-        home = self._cluster.started_at[move.client]
-        is_return = bool(self._cluster.settings.takeover.return_after_ns) and home in (
-            move.source,
-            move.destination,
-        )
-        return is_return or bool(self._drained & {move.source, move.destination})
+    def _drains(self, gateway: str) -> bool:
+        ended_ns = self._ended_ns.get(gateway)
+        is_ending = ended_ns is not None and self._cluster.clock.now_ns - ended_ns <= _SWITCHOVER_NS
+        return self._cluster.hosts[gateway].is_drained or self._broken[gateway] > 0 or is_ending
+
+    def _is_failback(self, move: ClientMoved) -> bool:
+        has_failback = bool(self._cluster.settings.takeover.return_after_ns)
+        return has_failback and self._cluster.is_home(move.client, move.destination)
 
 
 class BystandersStay(Checker):
@@ -89,7 +113,7 @@ class BystandersStay(Checker):
             return
         came_ns = self._came_ns.get(observation.client)
         self._came_ns[observation.client] = self.now_ns
-        if self._planned.covers(observation) or self._is_taken_twice(observation, came_ns):
+        if self._planned.covers_last_move or self._is_taken_twice(observation, came_ns):
             return
         source = observation.source
         client = self.cluster.clients[observation.client]
@@ -195,7 +219,7 @@ class MovedOncePerFailure(Checker):
             self._moved_to[observation.client] = observation.destination
             came_ns = self._moved_ns.get(observation.client, 0)
             self._moved_ns[observation.client] = self.now_ns
-            if is_lost or self._planned.covers(observation) or self._is_held_back_since(came_ns):
+            if is_lost or self._planned.covers_last_move or self._is_held_back_since(came_ns):
                 return
             aftermath_ns = _aftermath_ns(self.cluster)
             if is_second and not any(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
 from typing import IO
@@ -13,6 +13,7 @@ from sim.checkers import Checker, Patience, Violation, watch
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings, Watcher
 from sim.driver import Driver
+from sim.fates import Fate, find_fates
 from sim.faults import Faults
 from sim.process import Core
 from sim.shared_crypto import shared_crypto
@@ -78,6 +79,8 @@ class Outcome:
     violation: Violation | None
     reproduction: str
     """The command that repeats this run."""
+    fates: Mapping[str, Fate] = field(default_factory=dict)
+    """By client. Filled in by `with_fates`."""
 
 
 def run(
@@ -126,8 +129,8 @@ def run(
             checker.settle()
     except Violation as found:
         violation = found
-    except Exception:  # The core must handle any input, so an exception counts as a violation.
-        violation = Violation("NothingRaises", cluster.clock.now_ns, traceback.format_exc(limit=-3))
+    except Exception:
+        violation = _raised(cluster)
     return Outcome(
         scenario=scenario.name,
         seed=seed,
@@ -139,6 +142,23 @@ def run(
             f"--gateways {settings.gateways} --clients {settings.clients}"
         ),
     )
+
+
+def with_fates(outcome: Outcome) -> Outcome:
+    """Test the clients of a finished run. A run that a violation has cut short has no fates."""
+    if outcome.violation is not None:
+        return outcome
+    outcome.cluster.stop_watching()
+    try:
+        with shared_crypto():
+            return replace(outcome, fates=find_fates(outcome.cluster))
+    except Exception:
+        return replace(outcome, violation=_raised(outcome.cluster))
+
+
+def _raised(cluster: Cluster) -> Violation:
+    """Describe the current exception. The core must handle any input, so that counts as a violation."""
+    return Violation("NothingRaises", cluster.clock.now_ns, traceback.format_exc(limit=-3))
 
 
 def _run_until_rest(cluster: Cluster, checkers: Sequence[Checker], scenario: Scenario) -> None:

@@ -1,0 +1,43 @@
+"""A client's fate is reported as its user would see it, also when no checker objects."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.campaign import campaign
+from sim.fates import Fate
+from sim.scenarios.scenario import with_fates
+from sim.schedule import parse_schedule
+from sim.standard import run_schedule
+
+_ALL_CRASH = "g2 c1; 0 crash g1 +500; 0 crash g2 +500"
+
+
+@pytest.mark.parametrize(
+    ("schedule", "fate"),
+    [
+        ("g2 c1; 0 crash g1 +2000", Fate.SERVED),
+        ("g2 c1; 0 reconnect c1 g2", Fate.RECONNECTED),
+        (_ALL_CRASH, Fate.NO_TRAFFIC),
+    ],
+)
+def test_fate_follows_from_the_faults(schedule: str, fate: Fate) -> None:
+    assert with_fates(run_schedule(parse_schedule(schedule), 1)).fates == {"c1": fate}
+
+
+def test_traffic_does_not_hide_a_lost_or_deaf_ike_sa() -> None:
+    outcome = run_schedule(parse_schedule("g1 c3"), 1)
+    host = outcome.cluster.hosts["g1"]
+    host.kill_process()
+    assert host.ike_daemon is not None
+    known = {each.name: each for each in host.ike_daemon}
+    host.ike_daemon.forget(known["c1"])
+    known["c2"].session.activate(1_000)
+    assert with_fates(outcome).fates == {"c1": Fate.NO_IKE_SA, "c2": Fate.UNANSWERED, "c3": Fate.SERVED}
+
+
+def test_campaign_reports_a_broken_client_that_the_checkers_excuse() -> None:
+    said: list[str] = []
+    assert campaign([1], jobs=1, draw=lambda _: parse_schedule(_ALL_CRASH), say=said.append) == 0
+    assert said[0].startswith("seed 1 BROKEN c1: no traffic")
+    assert said[-1] == "clients: 0 served, 0 reconnected, 1 broken (1 no traffic)"
