@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId
+from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId, SetPacketLimit
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, OwnPolicy, own_reqid
 from gossipsa.backends.kernel.prefix import prefix_of
@@ -137,13 +137,11 @@ class XfrmDataPaths:
             if answers[index] is None
             for carrier in _carriers(paths[index].state, shape)
         )
-        # One counted packet may use many numbers, so these SAs need other limits: see `segmentation`.
         limits = [
             (index, limit)
             for index, path in enumerate(paths)
-            if answers[index] is None and not is_encapsulated(path.state)
-            for limit in path.limits
-            if had_segmentation(family_of(limit.id.destination))
+            if answers[index] is None
+            for limit in _segmenting(path)
         ]
         limited = await self._associations.set_packet_limits([limit for _, limit in limits])
         for (index, _), answer in zip(limits, limited, strict=True):
@@ -178,11 +176,22 @@ class XfrmDataPaths:
         return failures
 
 
+def _segmenting(path: NewDataPath) -> list[SetPacketLimit]:
+    """Return the limits of the SAs on which one counted packet may use many numbers: see `segmentation`."""
+    if is_encapsulated(path.state):
+        return []
+    return [limit for limit in path.limits if had_segmentation(family_of(limit.id.destination))]
+
+
 def _encode_sas(path: NewDataPath, shapes: Shape) -> Iterator[bytearray]:
     """Encode a client's SAs. Raises CallerError or KernelError."""
     sas, now_s = client_sas(path.state), int(time.time())
     limits = {limit.id: limit for limit in path.limits}
     numbers = {each.id: each for each in path.numbers}
+    for later in _segmenting(path):
+        # A packet limit alone would not stop this SA, so it may send nothing until it has a byte limit too.
+        sent = numbers[later.id].sent or 0
+        limits[later.id] = SetPacketLimit(id=later.id, soft=sent, hard=sent)
     for child, shape, outbound, inbound in zip(path.state.children, shapes, sas[::2], sas[1::2], strict=True):
         for sa, limit in ((inbound, None), (outbound, limits[outbound.id])):
             yield encode_sa(
