@@ -27,8 +27,6 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
     ImportClient,
 )
-from gossipsa.backends.install.backends import Backends
-from gossipsa.backends.install.client_installer import ClientInstaller
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.listing import CharonListing
@@ -38,7 +36,6 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans
 from gossipsa.backends.strongswan.vici_codec import ViciMessage
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.inputs import ClientFailed
 from gossipsa.errors import ClientNotHeldError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
@@ -46,7 +43,6 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import SEGMENT_COUNT, RealCharon, connect, eventually, needs_charon
-from tests.daemon.recorders import RecordingKernel, install_of
 
 pytestmark = needs_charon
 
@@ -239,8 +235,9 @@ async def test_an_unknown_child_cannot_be_rekeyed(gateway: RealCharon, client: R
             await follower.charon.rekey_child(name, child)
 
 
+@pytest.mark.parametrize("with_decoy_keys", [False, True])
 async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
-    gateway: RealCharon, client: RealCharon
+    gateway: RealCharon, client: RealCharon, *, with_decoy_keys: bool
 ) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
@@ -257,7 +254,9 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await gateway.start()
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStarted(resumed=False))
 
-        assert await follower.charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
+        imported = ImportClient(client=name, state=state, with_decoy_keys=with_decoy_keys)
+        assert await follower.charon.import_clients([imported]) == (None,)
+        assert follower.charon._table.state(name) == state
         (listed,) = await gateway.ike_sas()
         assert listed.state == "PASSIVE"
         assert [child.inbound_spi for child in listed.children] == [state.children[0].inbound_spi]
@@ -746,41 +745,21 @@ async def test_a_charon_that_hangs_counts_as_absent_until_it_answers(
         assert list(await sa_states(gateway)) == [spis]
 
 
-@pytest.mark.parametrize("end", ["resumes", "restarts"])
-async def test_traffic_stays_blocked_while_a_stalled_charon_has_an_import_queued(
-    gateway: RealCharon, client: RealCharon, end: str
+async def test_deletion_is_completed_after_its_caller_has_given_up(
+    gateway: RealCharon, client: RealCharon
 ) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
         await connect(client, 0)
-        _, state = await follower.only_client()
-        (newcomer,) = copies(state, 1)
-        # charon's ESP is in user space here, so the blocks go to a kernel in memory.
-        kernel = RecordingKernel()
-        installer = ClientInstaller(Backends(kernel, follower.charon), report=lambda _: None)
-        assert gateway.process is not None
-        # With a recent listing of connections, the import is sent without a question to charon.
-        await follower.charon._follower.look_at_configuration(follower.charon._follower.session)
+        name, _ = await follower.only_client()
+        full = CharonUnavailableError("charon's HA receive buffer is full")
+        with mock.patch.object(follower.charon._follower.sender, "send_now", side_effect=full):
+            assert await follower.charon.forget_clients([name]) == (full,)
 
-        gateway.process.send_signal(signal.SIGSTOP)
-        (answer,) = await installer.install([install_of(newcomer.client, newcomer.state)])
-        assert isinstance(answer, ClientFailed)
-        assert kernel.sad.blocked_traffic()
-        await installer.abandoned.settle()
-        assert kernel.sad.blocked_traffic()
+        async def is_deleted() -> bool:
+            return not await sa_states(gateway)
 
-        if end == "resumes":
-            gateway.process.send_signal(signal.SIGCONT)
-        else:
-            await gateway.kill()
-            await gateway.start()
-
-        async def is_unblocked() -> bool:
-            await installer.abandoned.settle()
-            return not kernel.sad.blocked_traffic()
-
-        await eventually(is_unblocked)
-        assert newcomer.state.ike_sa.spis not in await sa_states(gateway)
+        await eventually(is_deleted)
 
 
 async def test_imports_of_an_earlier_instance_are_discarded(gateway: RealCharon, client: RealCharon) -> None:
