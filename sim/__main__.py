@@ -3,6 +3,7 @@
 python -m sim --seed N                        one seed of the standard campaign, with its timeline
 python -m sim campaign --seeds 0..99 --jobs 2 many seeds; failing schedules are shrunk
 python -m sim replay 'SCHEDULE' --seed N      a schedule of faults, as printed by a campaign
+python -m sim grid                            every small schedule: one fault and one client action
 python -m sim kept                            the regression schedules
 python -m sim mutations                       inject bugs and report which checker finds each
 python -m sim speed                           simulated seconds per second, with 1,000 gateways
@@ -19,6 +20,8 @@ import time
 from sim.addresses.campaign import draw_service_schedule
 from sim.campaign import campaign, shrink_seed
 from sim.fault_kinds import as_shipped
+from sim.grid.runner import run_grid
+from sim.grid.schedules import FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
@@ -43,6 +46,7 @@ def main(arguments: list[str] | None = None) -> int:
     commands = parser.add_subparsers(dest="command")
     _add_campaign(commands.add_parser("campaign", help="many seeds of the standard campaign"))
     _add_replay(commands.add_parser("replay", help="a schedule of faults"))
+    _add_grid(commands.add_parser("grid", help="every schedule with one fault and one client action"))
     _add_kept(commands.add_parser("kept", help="the regression schedules"))
     _add_mutations(commands.add_parser("mutations", help="plant bugs, and check that they are found"))
     _add_speed(commands.add_parser("speed", help="how fast the simulator is"))
@@ -95,6 +99,16 @@ def _add_replay(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(run=_run_replay)
 
 
+def _add_grid(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--methods", nargs="+", choices=METHODS, default=METHODS)
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
+    parser.add_argument("--gateways", nargs="+", type=int, choices=(2, 3), default=(2, 3))
+    parser.add_argument("--fine", action="store_true", help="try about eight times as many timings")
+    parser.add_argument("--seed", type=int, default=0, help="chooses the latencies and the kinds of client")
+    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.set_defaults(run=_run_grid)
+
+
 def _add_kept(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="run only these schedules")
     parser.add_argument("--aim", action="store_true", help="find new seeds for schedules that miss a mark")
@@ -143,6 +157,15 @@ def _run_campaign(options: argparse.Namespace) -> int:
         draw=draw_near_kept if options.near_kept else draw,
     )
     return 1 if failed else 0
+
+
+def _run_grid(options: argparse.Namespace) -> int:
+    rows = [
+        row
+        for row in ROWS
+        if row.method in options.methods and row.fault in options.faults and row.gateways in options.gateways
+    ]
+    return 1 if run_grid(rows, seed=options.seed, is_fine=options.fine, jobs=options.jobs) else 0
 
 
 def _run_kept(options: argparse.Namespace) -> int:

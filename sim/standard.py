@@ -31,7 +31,7 @@ from sim.fault_kinds import (
     shares_lanes,
 )
 from sim.random_streams import RandomStreams
-from sim.scenarios.scenario import Outcome, Scenario, Stage, run
+from sim.scenarios.scenario import Outcome, Run, Scenario, Stage, prepare
 from sim.schedule import Fault, Schedule
 from sim.tickets.checkers import watch_keys
 from sim.tickets.cluster import TicketCluster
@@ -119,8 +119,14 @@ def run_schedule(
     """Runs a schedule; the seed decides everything else.
 
     Args:
-        planted: as for `sim.scenarios.scenario.run`.
+        planted: as for `sim.scenarios.scenario.prepare`.
     """
+    outcome = prepare_schedule(schedule, seed, copy_trace_to=copy_trace_to, **planted).finish()
+    return replace(outcome, reproduction=f"python -m sim replay '{for_replay(schedule)}' --seed {seed}")
+
+
+def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
+    """Build the cluster that a schedule describes, without running it yet."""
     takeover = msgspec.structs.replace(
         _CLUSTER.takeover,
         return_after_ns=returns_after_ns(schedule),
@@ -155,8 +161,7 @@ def run_schedule(
         cluster=cluster,
         patience=_PATIENCE,
     )
-    outcome = run(scenario, seed, copy_trace_to=copy_trace_to, **planted)
-    return replace(outcome, reproduction=f"python -m sim replay '{for_replay(schedule)}' --seed {seed}")
+    return prepare(scenario, seed, **planted)
 
 
 def _draw_step_faults(seed: int, gateways: list[str], clients: list[str]) -> list[Fault]:

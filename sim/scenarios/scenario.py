@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from random import Random
-from typing import IO
+from typing import IO, Any
 
 from gossipsa.core.gateway import Gateway
 from sim.checkers import Checker, Patience, Violation, watch
@@ -64,8 +65,9 @@ class Scenario:
     healed_s: float | None = None
     """When all faults are repaired, in seconds after the warm-up.
 
-    From then on, the run ends once the mesh has been settled for `REST_S`. None runs the full duration.
+    From then on, the run ends once the mesh has been settled for `rest_s`. None runs the full duration.
     """
+    rest_s: int = REST_S
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +85,58 @@ class Outcome:
     """By client. Filled in by `with_fates`."""
 
 
-def run(
+@dataclass(slots=True, kw_only=True)
+class Run:
+    """A scenario in progress. It stops at its first violation."""
+
+    scenario: Scenario
+    stage: Stage
+    checkers: tuple[Checker, ...]
+    violation: Violation | None = None
+
+    def advance(self, until_ns: int) -> None:
+        """Run until this time after the warm-up."""
+        if self.violation is None:
+            with self._judged():
+                self.stage.cluster.clock.run_until(SECOND_NS + WARM_UP_NS + until_ns)
+
+    def finish(self) -> Outcome:
+        """Run to the end, and make the final checks."""
+        cluster, seed = self.stage.cluster, self.stage.cluster.streams.seed
+        if self.violation is None:
+            with self._judged():
+                _run_until_rest(cluster, self.checkers, self.scenario)
+                for checker in self.checkers:
+                    checker.settle()
+        return Outcome(
+            scenario=self.scenario.name,
+            seed=seed,
+            cluster=cluster,
+            checkers=self.checkers,
+            violation=self.violation,
+            reproduction=(
+                f"python -m sim {self.scenario.name} --seed {seed} "
+                f"--gateways {cluster.settings.gateways} --clients {cluster.settings.clients}"
+            ),
+        )
+
+    @contextmanager
+    def _judged(self) -> Iterator[None]:
+        try:
+            with shared_crypto():
+                yield
+        except Violation as found:
+            self.violation = found
+        except Exception:
+            self.violation = _raised(self.stage.cluster)
+
+
+def run(scenario: Scenario, seed: int, **options: Any) -> Outcome:
+    """Run a scenario until it ends or a checker finds a violation. The options are those of `prepare`."""
+    return prepare(scenario, seed, **options).finish()
+
+
+def prepare(
     scenario: Scenario,
     seed: int,
     *,
@@ -95,8 +148,8 @@ def run(
     make_cluster: Callable[..., Cluster] = Cluster,
     make_watchers: Sequence[Callable[[Cluster], Watcher]] = (),
     copy_trace_to: IO[str] | None = None,
-) -> Outcome:
-    """Run a scenario until it ends or a checker finds a violation.
+) -> Run:
+    """Build a scenario's cluster, and schedule its start and its faults.
 
     Args:
         make_core, make_driver, make_client: replaced by tests that plant bugs.
@@ -120,28 +173,8 @@ def run(
     cluster.watchers[:0] = [make_watcher(cluster) for make_watcher in make_watchers]
     stage = Stage(cluster=cluster, faults=Faults(cluster), random=cluster.streams.stream("script"))
     scenario.script(stage)
-    violation = None
-    try:
-        with shared_crypto():
-            cluster.start()
-            _run_until_rest(cluster, checkers, scenario)
-        for checker in checkers:
-            checker.settle()
-    except Violation as found:
-        violation = found
-    except Exception:
-        violation = _raised(cluster)
-    return Outcome(
-        scenario=scenario.name,
-        seed=seed,
-        cluster=cluster,
-        checkers=checkers,
-        violation=violation,
-        reproduction=(
-            f"python -m sim {scenario.name} --seed {seed} "
-            f"--gateways {settings.gateways} --clients {settings.clients}"
-        ),
-    )
+    cluster.start()
+    return Run(scenario=scenario, stage=stage, checkers=checkers)
 
 
 def with_fates(outcome: Outcome) -> Outcome:
@@ -162,14 +195,14 @@ def _raised(cluster: Cluster) -> Violation:
 
 
 def _run_until_rest(cluster: Cluster, checkers: Sequence[Checker], scenario: Scenario) -> None:
-    ends_ns = cluster.clock.now_ns + WARM_UP_NS + int(scenario.duration_s * SECOND_NS)
+    ends_ns = SECOND_NS + WARM_UP_NS + int(scenario.duration_s * SECOND_NS)
     if scenario.healed_s is not None:
-        cluster.run_for(WARM_UP_NS + int(scenario.healed_s * SECOND_NS))
+        cluster.clock.run_until(SECOND_NS + WARM_UP_NS + int(scenario.healed_s * SECOND_NS))
         seconds_at_rest = 0
-        while seconds_at_rest < REST_S and cluster.clock.now_ns + SECOND_NS < ends_ns:
+        while seconds_at_rest < scenario.rest_s and cluster.clock.now_ns + SECOND_NS < ends_ns:
             cluster.run_for(SECOND_NS)
             seconds_at_rest = seconds_at_rest + 1 if _is_at_rest(checkers) else 0
-        if seconds_at_rest == REST_S:
+        if seconds_at_rest == scenario.rest_s:
             return
     cluster.run_for(ends_ns - cluster.clock.now_ns)
 
