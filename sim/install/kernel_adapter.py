@@ -27,11 +27,10 @@ from sim.host import Host
 from sim.install.steps import Steps
 
 T = TypeVar("T")
+R = TypeVar("R")
 
 
-def ask_kernel(
-    host: Host, operation: Operation, call: Callable[[Sequence[T]], tuple[Answer, ...]], items: Sequence[T]
-) -> tuple[Answer, ...]:
+def ask_kernel(host: Host, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]) -> R:
     """Call the host's kernel, which first refuses as many items as `refuse` faults have ordered."""
     refusals = host.refusals.get(operation)
     for _ in items:
@@ -70,6 +69,9 @@ class SimulatedKernelAdapter:
 
     async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         return await self._change(Operation.REPLACE_SAS, self._kernel.replace_sas, sas)
+
+    async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        return await self._change(Operation.DELETE_SAS, self._kernel.withdraw_sas, keys)
 
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         await self._begin("read keys")
@@ -151,9 +153,7 @@ class SimulatedKernelAdapter:
     def ike_messages(self) -> NoReturn:
         raise AssertionError("a simulated host passes IKE messages to the core itself")
 
-    async def _change(
-        self, operation: Operation, call: Callable[[Sequence[T]], tuple[Answer, ...]], items: Sequence[T]
-    ) -> tuple[Answer, ...]:
+    async def _change(self, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]) -> R:
         await self._begin(operation.value)
         return ask_kernel(self._host, operation, call, items)
 

@@ -153,6 +153,9 @@ class RecordingKernel:
     async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         return await self._record("replace_sas", self.sad.replace_sas, sas)  # type: ignore[no-any-return]
 
+    async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        return await self._record("delete_sas", self.sad.withdraw_sas, keys)  # type: ignore[no-any-return]
+
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         self.send_traffic()
         await trio.lowlevel.checkpoint()

@@ -199,6 +199,13 @@ class Kernel(Protocol):
         may be unchanged, absent or replaced, so its range of numbers is spent.
         """
 
+    async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        """Like `delete_sas`, but answer with the final state of each deleted SA that had the real key.
+
+        Unlike a counter that was read earlier, this one is exact even if traffic was not blocked. None means
+        that the SA is gone and its end is unknown: it was absent or a decoy, or the kernel's report was lost.
+        """
+
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         """Return those of the SAs that exist with another key. Raises KernelError."""
 

@@ -123,6 +123,10 @@ class MemoryKernel:
     async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         return await self._done(self.sad.replace_sas(sas))
 
+    async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        await trio.lowlevel.checkpoint()
+        return self.sad.withdraw_sas(keys)
+
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         await trio.lowlevel.checkpoint()
         return self.sad.find_decoys(keys)

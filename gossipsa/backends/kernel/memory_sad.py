@@ -182,6 +182,11 @@ class MemorySad:
     def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         return self._each(Operation.REPLACE_SAS, sas, self._replace)
 
+    def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        ids, decoys = [key.id for key in keys], set(self.find_decoys(keys))
+        real = {sa.id: sa for sa in self.sas_of(ids) if sa.id not in decoys}
+        return tuple(error or real.get(each) for each, error in zip(ids, self.delete_sas(ids), strict=True))
+
     def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         return tuple(key.id for key in keys if (sa := self._sas.get(key.id)) and not key.matches(sa.keys))
 

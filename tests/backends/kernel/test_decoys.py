@@ -78,6 +78,7 @@ async def test_neither_decoy_nor_real_sa_accepts_a_replay(rig: Rig) -> None:
     assert errnos(await rig.kernel.replace_sas([KeyedSa(IN_KEY, SetNumbers(id=IN, received=100))])) == [0]
     assert await accepted_after(99) == 0
     assert await accepted_after(101) == 1
+    assert await rig.kernel.sas_of([IN]) == await rig.kernel.withdraw_sas([IN_KEY])
 
 
 async def test_real_sa_only_moves_forward(rig: Rig) -> None:
@@ -88,6 +89,16 @@ async def test_real_sa_only_moves_forward(rig: Rig) -> None:
     assert await rig.send() == LANE + 2
     assert errnos(await rig.kernel.replace_sas([in_range(LANE + 50_000)])) == [0]
     assert await rig.send() == LANE + 50_001
+
+
+async def test_only_a_real_sa_has_a_final_state(rig: Rig) -> None:
+    await import_decoys(rig)
+    await rig.kernel.replace_sas([in_range(LANE)])
+    assert await rig.send() == LANE + 1
+    (outbound,) = await rig.kernel.sas_of([OUT])
+    assert await rig.kernel.withdraw_sas(KEYS) == (None, outbound)
+    assert await rig.kernel.sas() == ()
+    assert await rig.kernel.withdraw_sas(KEYS) == (None, None)
 
 
 async def test_missing_sa_is_not_created_and_does_not_stop_the_batch(rig: Rig) -> None:
@@ -152,4 +163,6 @@ async def test_everything_but_keys_numbers_and_limits_is_kept(real_rig: XfrmRig,
     assert errnos(await real_rig.kernel.replace_sas([keyed])) == [0]
     assert listing() == expected
     assert await real_rig.kernel.find_decoys([keyed.key]) == ()
-    assert [(sa.sent, sa.packet_limit) for sa in await real_rig.kernel.sas()] == [(LANE, LANE + 10_000)]
+    (sa,) = await real_rig.kernel.sas()
+    assert (sa.sent, sa.packet_limit) == (LANE, LANE + 10_000)
+    assert await real_rig.kernel.withdraw_sas([keyed.key]) == (sa,)

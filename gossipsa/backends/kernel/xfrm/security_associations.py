@@ -14,6 +14,7 @@ import trio
 
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.kernel.xfrm._deletion_reports import DeletionReports
 from gossipsa.backends.kernel.xfrm._sa_copies import SaCopy, decode_sa_copy, encode_replacement
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
@@ -219,7 +220,24 @@ class SecurityAssociations:
         found = _present(await self._look_up(tuple(by_id), decode_sa_copy))
         return tuple([sa.record.id async for sa in paced(found) if sa.is_decoy_for(by_id[sa.record.id])])
 
+    async def withdraw(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        """Delete SAs, and return their final states. See `Kernel.withdraw_sas`."""
+        by_id = {key.id: key for key in keys}
+        limits = {sa_id: self._fences[sa_id].hard for sa_id in by_id if sa_id in self._fences}
+        with DeletionReports() as reports:
+            answers, deleted = await self._delete([key.id for key in keys])
+            # charon also deletes an SA to move it to another address, where it goes on sending.
+            final = await reports.final_states({sa_id: by_id[sa_id] for sa_id in deleted})
+        for sa_id in limits.keys() & final.keys():
+            final[sa_id] = msgspec.structs.replace(final[sa_id], packet_limit=limits[sa_id])
+        return tuple(error or final.get(key.id) for key, error in zip(keys, answers, strict=True))
+
     async def delete(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return (await self._delete(ids))[0]
+
+    async def _delete(self, ids: Sequence[SaId]) -> tuple[tuple[Answer, ...], list[SaId]]:
+        """Return the answers, and the SAs that existed until this call deleted them."""
+        deleted: list[SaId] = []
         answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
         for sa_id in ids:
             self._added.pop(sa_id, None)
@@ -232,6 +250,7 @@ class SecurityAssociations:
                 async for index in paced(indexes)
             ]
             refused = await answers.execute(self._requests)
+            deleted.extend(ids[index] for index, _ in answers.messages if refused[index] is None)
             unfound = [index for index, _ in answers.messages if _is(refused[index], errno.ESRCH)]
             for index in unfound:
                 answers.answers[index] = None
@@ -244,7 +263,7 @@ class SecurityAssociations:
             # A marked SA is not found without its mark, so it may still exist.
             await self._list_marks()
             await delete_some([index for index in left if ids[index] in self._marks])
-        return tuple(answers.answers)
+        return tuple(answers.answers), deleted
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         """Trigger a soft expiry of each SA. `ExpiryMonitor` ignores it, since no packet limit is reached."""
