@@ -308,7 +308,8 @@ class Redirect:
             self._expect(message.message_id + 1)
             return False
         self.refusal = _error_in(message, only_fatal=self._keeps_address)
-        if self.refusal is None and not (self._is_at_local or _has_nat_detection(message)):
+        is_enough = self._is_at_local or (cookie is not None and self._settings._cookie_confirms_redirect)
+        if self.refusal is None and not (is_enough or _has_nat_detection(message)):
             self.refusal = STAYS
         if self.refusal is not None:
             self._expect(message.message_id + 1)
