@@ -129,6 +129,8 @@ class IkeSession:
         self._waiting: deque[_Request] = deque(maxlen=16)
         self._in_flight: _UnderWay | None = None
         self._closed = False
+        self._closing: set[int] = set()
+        """The outbound SPIs of the CHILD_SAs that this side has begun to delete."""
         self._pattern = state.children[-1] if state.children else None
         """A CHILD_SA that serves as the template for new ones."""
         self.rekeying_since_ns: int | None = None
@@ -437,6 +439,9 @@ class IkeSession:
         spi = negotiation.body_of(message.payloads, PayloadType.SA)
         if old is None or len(spi) != negotiation.ESP_SPI_BYTES:
             return (Notify(type=NotifyType.CHILD_SA_NOT_FOUND),)
+        if is_rekey and old.outbound_spi in self._closing:
+            # RFC 7296 section 2.25.1.
+            return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         if is_rekey and self.quirks & REFUSING_REKEYS:
             return (Notify(type=NotifyType.NO_PROPOSAL_CHOSEN),)
         nonce_r = negotiation.new_nonce(self._random)
@@ -525,6 +530,7 @@ class IkeSession:
         self.rekeying_since_ns = None
 
     def _delete_child(self, child: ChildSa) -> None:
+        self._closing.add(child.outbound_spi)
         own_spi = child.inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")
 
         def complete(_: Message) -> None:
