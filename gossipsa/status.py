@@ -388,6 +388,9 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Clients that this gateway could not take over, and keeps trying to."""
     refusals: tuple[RefusalStatus, ...] = ()
     """The refusals of mesh identities in the last 30 seconds; at most 16."""
+    unrepaired: tuple[str, ...] = ()
+    """What was deleted from the host and could not be put back within 2 s, with the reason; one entry for
+    each kind of object."""
 
     @property
     def ikev1(self) -> int:

@@ -46,7 +46,9 @@ class HealthWatch:
         has_ike_daemons: bool,
         is_uplink_down: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
+        unrepaired: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
+        self._unrepaired = unrepaired
         self._inspection = inspection
         self._roster = roster
         self._prober = prober
@@ -76,6 +78,7 @@ class HealthWatch:
             members=members + (() if is_joining else self._roster.missing(names, running_s=running_s)),
             ike_daemon_down=self._is_ike_daemon_down(),
             uplink_down=self._is_uplink_down(),
+            unrepaired=self._unrepaired(),
             addresses=tuple(
                 replace(each, answers=self._answers.get(each.address)) for each in status.addresses
             ),
@@ -125,7 +128,7 @@ class HealthWatch:
             # The next standby often serves such a client at once, which is not worth gossip.
             faults = FaultsFound(
                 ike_daemon_down=self._is_ike_daemon_down(),
-                has_unserved=has_unserved and had_unserved,
+                has_unserved=(has_unserved and had_unserved) or bool(self._unrepaired()),
                 uplink_down=self._is_uplink_down(),
             )
             # Faults are repeated, because the core withholds them while an old release is in the mesh.

@@ -114,7 +114,7 @@ class MoveGuards:
                     self._refused(error)
 
     async def run(self) -> None:
-        """Follow changes, restore deleted guards and remove expired ones, until cancelled."""
+        """Follow changes, retry refused guards and remove expired ones, until cancelled."""
         if self._guards is None:
             return
         async with trio.open_nursery() as nursery:

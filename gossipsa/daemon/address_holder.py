@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import trio
 
+from gossipsa.backends.kernel._repair import Repair, Repaired
 from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model.effects import AddressEffect, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
@@ -27,9 +29,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 LOOK_INTERVAL_S = 2.0
-"""How often held addresses are verified. A link that goes down loses its IPv6 addresses, and network
-managers remove addresses that they do not know.
-"""
+"""How often held addresses are verified without the kernel's notifications."""
 _EARLIER_BOOT = BootId(bytes(BOOT_ID_BYTES))
 
 
@@ -45,6 +45,8 @@ class AddressHolder:
         flows_written: returns once the NAT entries that use these addresses are in the kernel.
         is_in_one_place: see `AddressesThere`.
         guards: keeps the traffic that an address attracts from leaving unencrypted.
+        keep: runs a repair whenever an address may have been removed. The default polls.
+        companions: the addresses that the backend moves with each service address.
     """
 
     def __init__(
@@ -61,7 +63,12 @@ class AddressHolder:
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
         is_in_one_place: bool = False,
         guards: MoveGuards | None = None,
+        keep: Callable[[Repair], Awaitable[None]] | None = None,
+        companions: Mapping[IpAddress, Sequence[IpAddress]] | None = None,
     ) -> None:
+        self._keep = keep or _poll
+        self._companions = companions or {}
+        self._missing: set[IpAddress] = set()
         self._guards = guards
         self._is_in_one_place = is_in_one_place
         self._flows_written = flows_written
@@ -107,7 +114,7 @@ class AddressHolder:
         async with trio.open_nursery() as nursery:
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)
-            nursery.start_soon(self._restore_missing)
+            nursery.start_soon(self._keep, self._repair)
             while True:
                 for address in [each for each in self._wanted if each not in self._busy]:
                     self._busy[address] = None
@@ -125,22 +132,19 @@ class AddressHolder:
             # An address missed here is found when it is next taken.
             return ()
 
-    async def _restore_missing(self) -> None:
-        """Restore held addresses that another program has removed, since clients still send to them."""
-        while True:
-            await trio.sleep(LOOK_INTERVAL_S)
-            if not self._held:
-                continue
-            try:
-                there = {placed.address for placed in await self._means.there(self._held)}
-            except GossipsaError:
-                continue
-            for address, effect in self._held.items():
-                if address not in there and address not in self._busy and address not in self._wanted:
-                    logger.warning(
-                        "another program removed service address %s from this host; adding it again", address
-                    )
-                    self.submit(effect)
+    async def _repair(self) -> Repaired:
+        """Take again the held addresses that the host has lost. The next call sees whether they are back."""
+        held = self._held.copy()
+        there = {placed.address for placed in await self._means.there(held)} if held else set()
+        restored = len(self._missing & there)
+        self._missing = {each for each in held.keys() - there if self._held.get(each) is held[each]}
+        for address in self._missing.difference(self._busy, self._wanted):
+            logger.debug("service address %s is gone from this host; adding it again", address)
+            self.submit(held[address])
+        # The backend's `there` has already tried to restore these.
+        companions = {each for address in there for each in self._companions.get(address, ())}
+        lacking = self._missing | (companions.difference(await self._listed()) if companions else set())
+        return Repaired(restored, f"cannot add {', '.join(sorted(map(str, lacking)))}" if lacking else "")
 
     async def _work(self, address: IpAddress, nursery: trio.Nursery) -> None:
         while address in self._wanted:
@@ -181,3 +185,10 @@ class AddressHolder:
                     await self._means.announce(address)
                 except GossipsaError as error:
                     self._counts.unsent(Count.ANNOUNCEMENTS_UNSENT, f"the neighbours of {address}", error)
+
+
+async def _poll(repair: Repair) -> None:
+    while True:
+        await trio.sleep(LOOK_INTERVAL_S)
+        with suppress(GossipsaError):
+            await repair()

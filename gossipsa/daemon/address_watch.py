@@ -8,6 +8,7 @@ from ipaddress import ip_address
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.backends.kernel._repair import Repair
 from gossipsa.core.model.effects import AddressEffect
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.inputs import (
@@ -34,7 +35,7 @@ class AddressWatch:
 
     Args:
         tell: passes an input to the core; may block.
-        flows_written, guards: see `AddressHolder`.
+        flows_written, guards, keep: see `AddressHolder`.
     """
 
     def __init__(
@@ -46,7 +47,9 @@ class AddressWatch:
         counts: Counts | None = None,
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
         guards: MoveGuards | None = None,
+        keep: Callable[[Repair], Awaitable[None]] | None = None,
     ) -> None:
+        self._keep = keep
         self._guards = guards
         self._flows_written = flows_written
         self._counts = counts
@@ -131,6 +134,8 @@ class AddressWatch:
             counts=self._counts,
             flows_written=self._flows_written,
             guards=self._guards,
+            keep=self._keep,
+            companions=configuration.address_means.companions,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

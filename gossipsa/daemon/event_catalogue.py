@@ -989,6 +989,22 @@ _HOST = (
         action="Check the error in the detail, `[kernel] routing_table`, and `ip route show proto 118`.",
     ),
     EventKind(
+        "host-repaired",
+        "warning",
+        "restored what was deleted from the kernel",
+        "Routes, rules, addresses, policies or SAs were deleted by another program, or vanished with a link. "
+        "They are back. The detail names their kind.",
+        action="If this recurs, find the program. For systemd-networkd, set `ManageForeignRoutes=no`.",
+    ),
+    EventKind(
+        "repair-failed",
+        "error",
+        "cannot restore what was deleted from the kernel",
+        "Routes, rules, addresses, policies or SAs have been missing for 2 s, so clients may have no "
+        "traffic. `gossipsa status` shows this until they are back.",
+        action="Remove the cause that the detail gives. A client without SAs may have to reconnect.",
+    ),
+    EventKind(
         "guard-refused",
         "warning",
         "could not install a guard against cleartext traffic",

@@ -43,7 +43,7 @@ _UNKNOWN_HOME = GatewayName("")
 """Stands in for the home of a client that brought its own record in a ticket."""
 _BOOT_ID_FILE = Path("/proc/sys/kernel/random/boot_id")
 _GATHER_S = 0.2
-_REPAIR_S = 60.0
+_RETRY_S = 60.0
 _POOLS_FRESH_S = 60.0
 _SAVE_INTERVAL_S = 1.0
 _SAVE_RETRY_S = 30.0
@@ -181,7 +181,7 @@ class NetworkGuards:
         """Restore the stored guards, report readiness, and work until cancelled."""
         await self._apply_all()
         async with trio.open_nursery() as nursery:
-            for task in (self._follow_changes, self._repair, self._follow_pools, self._save):
+            for task in (self._follow_changes, self._retry, self._follow_pools, self._save):
                 nursery.start_soon(task)
             task_status.started()
 
@@ -205,18 +205,18 @@ class NetworkGuards:
         if not home.is_guarded:
             home.guard()
             self._note_change()
-        return await self._apply(name, again=bool(self._applied.get(name, (0, {}))[1]))
+        return await self._apply(name, again=True)
 
     async def _apply_all(self, *, again: bool = False) -> None:
         for name in [name for name, home in self._homes.items() if home.is_guarded]:
             await self._apply(name, again=again)
 
     async def _apply(self, name: GatewayName, *, again: bool) -> dict[int, KernelError]:
-        """Bring the kernel up to date. Returns its refusals by address width."""
+        """Bring the kernel up to date. Returns its refusals by address width, which `again` retries."""
         async with self._applying:
             home = self._home(name)
             version, known = self._applied.get(name, (-1, {}))
-            if version == home.version and not again:
+            if version == home.version and not (again and known):
                 return known
             version, networks = home.version, home.networks()
             failures = {}
@@ -263,10 +263,10 @@ class NetworkGuards:
             if to in live:
                 await self._tell(SayToGateway(to=to, message=message))
 
-    async def _repair(self) -> None:
-        """Restore rules and routes that another program has deleted."""
+    async def _retry(self) -> None:
+        """Repeat the guards that the kernel has refused."""
         while True:
-            await trio.sleep(_REPAIR_S)
+            await trio.sleep(_RETRY_S)
             await self._apply_all(again=True)
 
     async def _follow_pools(self) -> None:

@@ -44,6 +44,7 @@ from gossipsa.daemon._health_watch import HealthWatch
 from gossipsa.daemon._move_guards import MoveGuards
 from gossipsa.daemon._roster import Roster
 from gossipsa.daemon._stop_drain import StopDrain
+from gossipsa.daemon._upkeep import Upkeep
 from gossipsa.daemon.address_watch import AddressWatch
 from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon.applications import Applications
@@ -180,6 +181,9 @@ class Service:
             port=configuration.ike_probe_port, entropy=os.urandom, clock_ns=monotonic_ns, counts=counts
         )
         resources.callback(self._prober.close)
+        self._upkeep = Upkeep(
+            kernel, served=lambda: (record.state for record in self._owned.records()), report=log.report
+        )
         self._health = self._build_health_watch(configuration, resources)
         self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
         self._owned.listen(self._flows.client_changed)
@@ -191,6 +195,7 @@ class Service:
             counts=counts,
             flows_written=self._flows.written,
             guards=self._move_guards,
+            keep=partial(self._upkeep.keep, "service addresses"),
         )
         self._guards = NetworkGuards(
             keyring.name,
@@ -325,6 +330,7 @@ class Service:
             prober=prober,
             has_ike_daemons=configuration.charon is not None,
             is_uplink_down=lambda: bool(self._links and self._links.uplink_problem),
+            unrepaired=self._upkeep.unrepaired,
             tell=self._tell,
         )
 
@@ -397,6 +403,7 @@ class Service:
             for part in (
                 self._installer.run,
                 self._move_guards.run,
+                self._upkeep.run,
                 self._streams.run,
                 self._single_frames.run,
                 self._loop.run,

@@ -16,6 +16,7 @@ import struct
 import sys
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, NamedTuple
 
 from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
@@ -32,14 +33,14 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, encode_lookup
+from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, decode_own_route, encode_lookup
 from gossipsa.backends.kernel.xfrm.uapi import family_of, unpack_address
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 
 _RTM_NEWLINK = 16
 _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
-_RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
+_RTM_NEWROUTE, _RTM_DELROUTE, _RTM_GETROUTE = 24, 25, 26
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_RT_PRIORITY = 1, 2, 9
 _IFADDRMSG = struct.Struct("=BBBBI")
 _IFA_F_NODAD = 0x02
@@ -164,6 +165,18 @@ class HostAddresses:
         if refusal is not None:
             raise refusal.to_error(f"cannot add a route to {address}")
 
+    async def is_routed(self, placed: PlacedAddress, *, protocol: int, table: int) -> bool:
+        """Tell whether the route that `route` adds is there. Raises KernelError."""
+        message = rtmsg()
+        message["header"]["type"] = _RTM_GETROUTE
+        message["header"]["flags"] = NLM_F_REQUEST
+        message["family"] = family_of(placed.address)
+        message["proto"] = protocol
+        message["attrs"] = [("RTA_OIF", placed.interface)]
+        message.encode()
+        decode = partial(decode_own_route, protocol=protocol, table=table)
+        return placed.address in await self._requests.dump(message.data, decode, what="cannot list routes")
+
     async def unroute(self, address: IpAddress, *, protocol: int, table: int) -> None:
         """Delete all of gossipsa's host routes to an address. Raises KernelError."""
         while True:
@@ -206,6 +219,15 @@ def interface_index(name: str) -> int:
         return socket.if_nametoindex(name)
     except OSError as error:
         raise KernelError(f'there is no interface "{name}"', errno=error.errno or 0) from None
+
+
+def has_interface(index: int) -> bool:
+    """Tell whether an interface with this index exists."""
+    try:
+        socket.if_indextoname(index)
+    except OSError:
+        return False
+    return True
 
 
 def _route(message_type: int, address: IpAddress, *, protocol: int, table: int) -> Any:

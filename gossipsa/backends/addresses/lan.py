@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, interface_index
+from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, has_interface, interface_index
 from gossipsa.backends.addresses.neighbours import announce
 from gossipsa.identifiers import Epoch, IpAddress
 
@@ -46,7 +46,8 @@ class LanBackend:
 
     async def _find(self, address: IpAddress) -> int:
         known = self._interfaces.get(address)
-        if known is not None:
+        # A network manager may have created the interface again, with a new index.
+        if known is not None and has_interface(known):
             return known
         if self._name:
             return interface_index(self._name)

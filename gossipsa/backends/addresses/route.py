@@ -30,6 +30,7 @@ class RouteBackend:
         self._name = interface
         self._protocol = protocol
         self._table = table
+        self._held: set[IpAddress] = set()
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
         if not self._name:
@@ -38,8 +39,10 @@ class RouteBackend:
         metric = metric_of(epoch)
         async with self._host.adding(address, index, epoch):
             await self._host.route(address, index, protocol=self._protocol, table=self._table, metric=metric)
+        self._held.add(address)
 
     async def leave(self, address: IpAddress) -> None:
+        self._held.discard(address)
         # Withdraw the route first, so that packets still arriving meanwhile are answered.
         await self._host.unroute(address, protocol=self._protocol, table=self._table)
         await self._host.remove(address)
@@ -48,4 +51,12 @@ class RouteBackend:
         """Do nothing: the routing daemon announces the route."""
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
-        return await self._host.among(candidates)
+        """An address that was taken or found before counts only with its route, so it is taken again."""
+        found = [
+            placed
+            for placed in await self._host.among(candidates)
+            if placed.address not in self._held
+            or await self._host.is_routed(placed, protocol=self._protocol, table=self._table)
+        ]
+        self._held.update(placed.address for placed in found)
+        return tuple(found)

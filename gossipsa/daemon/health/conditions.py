@@ -24,7 +24,7 @@ class Condition(StrEnum):
     """The kinds of reasons. Scripts and alert rules can rely on these names."""
 
     CLIENTS_NOT_SERVED = "clients-not-served"
-    """Clients could not be taken over, in a failover or a planned move."""
+    """Clients could not be taken over, or their gateway cannot restore something that they need."""
     ADDRESS_NOT_SERVED = "address-not-served"
     """A service address has no holder, or its holder's charon or uplink is down."""
     IDENTITY_REFUSED = "identity-refused"

@@ -66,7 +66,7 @@ def published_reasons(member: MemberStatus) -> Iterator[Reason]:
     """What a live gateway publishes about itself, for when its own status is not available."""
     there = "run `gossipsa status` there"
     if member.has_unserved:
-        cause = "could not take over some clients, which have no service"
+        cause = "could not take over some clients, or cannot restore something that its clients need"
         yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, member.name, cause, there)
     if member.ike_daemon_down:
         yield _charon_down(member.name)
@@ -113,6 +113,9 @@ def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> 
         yield _no_standby(status)
     yield from refusal_reasons(status, is_alone=not reachable_peers(status))
     yield from _track_reasons(status)
+    for problem in status.unrepaired:
+        remedy = "remove the cause, and gossipsa repairs the rest. A client without SAs may have to reconnect"
+        yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, name, f"cannot restore {problem}", remedy)
     if _is_charon_down(status):
         if not is_charon_explained:
             yield _charon_down(name)

@@ -4,6 +4,7 @@ import os
 import socket
 import subprocess
 import sys
+from functools import partial
 from ipaddress import ip_address, ip_network
 
 import pytest
@@ -13,10 +14,12 @@ from gossipsa.backends.addresses.command import CommandBackend, CommandFailedErr
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.route import RouteBackend
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon import address_holder
+from gossipsa.daemon._upkeep import Upkeep
 from gossipsa.daemon.address_holder import AddressHolder
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, Epoch
@@ -213,6 +216,54 @@ async def test_inside_the_holder_finds_what_is_there_and_answers_for_each_step(l
             assert isinstance(await heard.receive(), AddressFailed)
             nursery.cancel_scope.cancel()
     assert str(SERVICE) not in ip("address")
+
+
+@inside
+@pytest.mark.parametrize(
+    ("address", "damage"),
+    [
+        (SERVICE, "route flush proto 118"),
+        (SERVICE_6, "-6 route flush proto 118"),
+        (SERVICE, f"address delete {SERVICE}/32 dev near"),
+    ],
+)
+async def test_inside_a_notification_brings_an_address_and_its_route_back(link, host, address, damage):
+    told, heard = trio.open_memory_channel(99)
+
+    async def listed():
+        return []
+
+    with trio.fail_after(20):
+        async with open_xfrm_kernel(XfrmSettings()) as kernel, trio.open_nursery() as nursery:
+            holder = AddressHolder(
+                RouteBackend(host, interface="near", protocol=118, table=254),
+                settings=AddressSettings(own=(address,)),
+                listed=listed,
+                fixed=frozenset,
+                tell=told.send,
+                keep=partial(Upkeep(kernel, served=tuple, report=told.send_nowait).keep, "addresses"),
+            )
+            nursery.start_soon(holder.run)
+            await heard.receive()
+            holder.submit(TakeAddress(address=address, epoch=EPOCH))
+            assert await heard.receive() == AddressTaken(address=address)
+            ip(*damage.split())
+            assert await heard.receive() == AddressTaken(address=address)
+            assert (await heard.receive()).event == "host-repaired"
+            nursery.cancel_scope.cancel()
+    assert str(address) in ip("address")
+    assert str(address) in ip(f"-{address.version}", "route", "show", "proto", "118")
+
+
+@inside
+async def test_inside_an_address_returns_to_an_interface_that_was_created_again(link, host):
+    lan = LanBackend(host, interface="near")
+    await lan.take(SERVICE, EPOCH)
+    ip("link", "delete", "near")
+    ip("link", "add", "near", "up", "type", "veth", "peer", "name", "far")
+    ip("link", "set", "far", "up")
+    await lan.take(SERVICE, EPOCH)
+    assert f"{SERVICE}/32" in ip("address", "show", "near")
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")

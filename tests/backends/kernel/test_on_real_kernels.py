@@ -29,6 +29,7 @@ TESTS = [
     "tests/backends/kernel/xfrm/test_real_associations.py",
     "tests/backends/kernel/xfrm/test_real_own_clients.py",
     "tests/backends/kernel/xfrm/test_real_redelivery.py",
+    "tests/backends/kernel/xfrm/test_real_upkeep.py",
     # The last one: it has the kernel load a module that stays.
     "tests/backends/kernel/xfrm/test_real_segmentation.py",
 ]

@@ -100,6 +100,7 @@ CASES = {
         "critical",
         "address-not-served",
     ),
+    "unrepaired": (replace(WELL, unrepaired=("client routes: no link",)), "critical", "clients-not-served"),
     "unserved elsewhere": (with_other(has_unserved=True), "critical", "clients-not-served"),
     "refuses a host": (replace(WELL, refusals=(REFUSAL,)), "healthy", "gateway-refused"),
     "is refused": (

@@ -76,14 +76,11 @@ class AbsenceGuards:
         for group, traffic in groups.items():
             if traffic or group in self._used:
                 wanted |= await self._route(group, traffic)
-        # One policy shows whether another program has flushed them all.
-        sample = next(iter(wanted & self._policies), None)
-        is_flushed = sample is not None and await self.add([sample]) > 0
-        await self.add(wanted if is_flushed else wanted - self._policies)
+        await self.add(wanted - self._policies)
         await self._delete(list(self._policies - wanted))
 
-    async def add(self, matches: Collection[Match]) -> int:
-        """Add guard policies. Returns how many of them the kernel did not have."""
+    async def add(self, matches: Collection[Match]) -> None:
+        """Add guard policies."""
         messages = [
             encode_block(_selector(match), priority=LAST_PRIORITY, interface_id=0)
             async for match in paced(list(matches))
@@ -98,7 +95,6 @@ class AbsenceGuards:
                 error = error or refusal.to_error(f"cannot block unencrypted traffic to {match.destination}")
         if error is not None:
             raise error
-        return refusals.count(None)
 
     async def _delete(self, matches: list[Match]) -> None:
         """Delete guard policies. The next `replace` retries a failure."""

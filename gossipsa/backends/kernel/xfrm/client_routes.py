@@ -10,6 +10,11 @@ from __future__ import annotations
 import errno
 from collections.abc import Collection, Sequence
 
+import trio
+from msgspec.structs import replace
+
+from gossipsa.backends.batches import in_turns
+from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
 from gossipsa.backends.kernel.xfrm.guards import Guards
@@ -23,6 +28,8 @@ from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
     interface_for,
 )
 from gossipsa.errors import KernelError
+
+_REPAIRED_AT_ONCE = 256
 
 
 class ClientRoutes:
@@ -39,6 +46,10 @@ class ClientRoutes:
         self._route = route
         self._routes = routes
         self._guards = guards
+        self._wanted: dict[Destination, ClientRoute] = {}
+        """The routes that were added and not deleted since."""
+        self._changing = trio.Lock()
+        """Keeps a repair from bringing back a route that is being deleted."""
 
     async def check(
         self, routes: Sequence[ClientRoute], *, interface_ids: Collection[int]
@@ -65,6 +76,22 @@ class ClientRoutes:
 
     async def add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         """Add or replace routes. Raises KernelError."""
+        async with self._changing:
+            return await self._add(routes)
+
+    async def repair(self) -> Repaired:
+        """Add the routes that the kernel has lost, with their present next hops. Raises KernelError."""
+        wanted = tuple(self._wanted.values())
+        present = await self._routes.present() if wanted else ()
+        answers: list[Answer] = []
+        async for part in in_turns(wanted, _REPAIRED_AT_ONCE):
+            if missing := [route for route in part if route.destination not in present]:
+                async with self._changing:
+                    unchanged = [route for route in missing if self._wanted.get(route.destination) is route]
+                    answers += await self._add(unchanged)
+        return Repaired(answers.count(None), str(next(filter(None, answers), "")))
+
+    async def _add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         ways = await self._ways(routes)
         overlaps = await self._routes.overlaps(routes)
         for index, route in enumerate(routes):
@@ -100,6 +127,10 @@ class ClientRoutes:
         )
         for index, answer in zip(possible, added, strict=True):
             answers[index] = answer
+        for route, way, answer in zip(routes, ways, answers, strict=True):
+            if answer is None or route.destination in self._wanted:
+                # A policy-based route does not depend on its SAs, which may be gone at the time of a repair.
+                self._wanted[route.destination] = replace(route, carriers=()) if way is None else route
         # Packets routed into an interface pass the SPD twice, first without a matching policy, so a guard
         # would drop them.
         await self._guards.delete(
@@ -113,8 +144,11 @@ class ClientRoutes:
 
     async def delete(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         """Delete routes, and then their guards."""
-        answers = await self._routes.delete(destinations)
-        guards = await self._guards.delete([network_of(destination) for destination in destinations])
+        async with self._changing:
+            for destination in destinations:
+                self._wanted.pop(destination, None)
+            answers = await self._routes.delete(destinations)
+            guards = await self._guards.delete([network_of(destination) for destination in destinations])
         return tuple(first or second for first, second in zip(answers, guards, strict=True))
 
     async def dump(self) -> tuple[Destination, ...]:

@@ -42,12 +42,9 @@ class DepartureRoutes:
 
     async def adopt(self) -> None:
         """Take over the routes of an earlier instance. Raises KernelError."""
-        for version in (4, 6):
-            for route in await self._tables.routes(version):
-                if route.table in DEPARTURE_TABLES:
-                    self._routes.setdefault(route.destination, {})[route._replace(interface=0)] = (
-                        time.monotonic()
-                    )
+        for route in await self._tables.adopt():
+            if route.table in DEPARTURE_TABLES:
+                self._routes.setdefault(route.destination, {})[route._replace(interface=0)] = time.monotonic()
 
     def is_guarded(self, destination: Destination) -> bool:
         """True if a destination has a guard."""

@@ -19,6 +19,8 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends.kernel._repair import Repaired
+from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routing_messages import (
     MAIN_TABLE,
@@ -50,6 +52,9 @@ _MTU = 65_535
 """The kernel limits encrypted packets to the MTU of the inner route as well."""
 _NO_SUCH_FAMILY = (errno.EOPNOTSUPP, errno.EAFNOSUPPORT)
 _ABSENT = (errno.ENOENT, errno.ESRCH)
+_DEFAULT_METRIC = {4: 0, 6: 1024}
+
+_RouteKey = tuple[int, Network, int]
 
 
 def table_for(name: str, tables: range) -> int:
@@ -66,7 +71,35 @@ class GuardTables:
 
     def __init__(self, requests: RequestSocket) -> None:
         self._requests = requests
-        self._changing_rules = trio.Lock()
+        self._routes: dict[_RouteKey, TableRoute] = {}
+        self._rules: dict[int, dict[Rule, None]] = {4: {}, 6: {}}
+        """With `_routes`, what the kernel should have. By IP version, without the rule that comes first."""
+        self._changing = trio.Lock()
+
+    async def adopt(self) -> list[TableRoute]:
+        """Keep the rules and routes of an earlier instance from now on. Returns the routes."""
+        for version in self._rules:
+            rules, routes = await self._listed_rules(version), await self.routes(version)
+            self._rules[version] = dict.fromkeys(filter(_is_ours, rules))
+            self._routes.update({_key(route): route for route in routes if _is_ours(route)})
+        return list(self._routes.values())
+
+    async def repair(self) -> Repaired:
+        """Add the rules and routes that the kernel has lost, and the device if they need it."""
+        restored, absent = 0, self._routes.copy()
+        for version in self._rules:
+            if self._rules[version]:
+                async with self._changing:
+                    restored += await self._write_rules(version, self._rules[version])
+            async for route in paced(await self.routes(version) if absent else ()):
+                absent.pop(_key(route), None)
+        async with self._changing:
+            missing = [route for key, route in absent.items() if self._routes.get(key) is route]
+            # The kernel refuses a source address that the host has lost. The guard must return regardless.
+            await self._write_routes([route._replace(source=None) for route in missing])
+            with suppress(KernelError):
+                await self._write_routes([route for route in missing if route.source is not None])
+        return Repaired(restored + len(missing))
 
     async def replace(
         self, table: int, version: int, *, sources: Collection[Network], destinations: Collection[Network]
@@ -77,7 +110,9 @@ class GuardTables:
         missing = wanted.difference(route.destination for route in present)
         await self.add_routes([TableRoute(table, each) for each in missing])
         await self.set_rules(table, version, [Rule(RULE_PRIORITY, table, each) for each in sources])
-        await self.delete_routes([route for route in present if route.destination not in wanted])
+        known = [each for each in self._routes.values() if each.table == table]
+        old = {_key(each): each for each in (*known, *present) if each.destination.version == version}
+        await self.delete_routes([route for route in old.values() if route.destination not in wanted])
 
     async def routes(self, version: int, *, table: int = 0) -> list[TableRoute]:
         """Return the routes into the device; of all tables unless one is given."""
@@ -93,42 +128,63 @@ class GuardTables:
 
     async def add_routes(self, routes: Sequence[TableRoute]) -> None:
         """Add routes into the device, which is created if necessary."""
-        if routes:
-            interface = await self._prepare_device()
-            messages = [encode_route(route._replace(interface=interface), present=True) for route in routes]
-            await self._execute(messages, f"cannot add a route to the device {DEVICE}")
+        async with self._changing:
+            await self._write_routes(routes)
+            self._routes.update({_key(route): route for route in routes})
 
     async def delete_routes(self, routes: Sequence[TableRoute]) -> None:
         """Delete routes. A route that is already gone counts as deleted."""
         messages = [encode_route(route, present=False) for route in routes]
-        await self._execute(messages, f"cannot delete a route to the device {DEVICE}", done=_ABSENT)
+        async with self._changing:
+            for route in routes:
+                self._routes.pop(_key(route), None)
+            await self._execute(messages, f"cannot delete a route to the device {DEVICE}", done=_ABSENT)
 
     async def set_rules(self, table: int, version: int, rules: Collection[Rule]) -> None:
         """Make these the only rules of an address family that lead to a table."""
-        async with self._changing_rules:
-            try:
-                listed = await self._requests.dump(
-                    encode_rule_dump(version), decode_rule, what="cannot list routing rules"
-                )
-            except KernelError as error:
-                if error.errno in _NO_SUCH_FAMILY and not rules:
-                    return
-                raise
-            first = Rule(RULE_PRIORITY, MAIN_TABLE, any_source(version), DEFAULT_LENGTH[version])
-            ours = [rule for rule in listed if rule.table in NETWORK_TABLES or rule.table in DEPARTURE_TABLES]
-            obsolete = [rule for rule in ours if rule.table == table and rule not in rules]
-            kept = [rule for rule in ours if rule not in obsolete]
-            added = [rule for rule in rules if rule not in ours]
-            if first not in listed and (kept or added):
-                # Rules of one priority apply in the order of their creation, and this one must come first.
-                # A deletion removes the older of two equal rules.
-                added, obsolete = [first, *kept, *added], ours
-            elif first in listed and not kept and not added:
-                obsolete.append(first)
-            await self._execute(_encode_rules(added, present=True), "cannot add a routing rule")
-            await self._execute(
-                _encode_rules(obsolete, present=False), "cannot delete a routing rule", done=_ABSENT
-            )
+        async with self._changing:
+            await self._write_rules(version, rules, replaced_table=table)
+            others = [rule for rule in self._rules[version] if rule.table != table]
+            self._rules[version] = dict.fromkeys((*others, *rules))
+
+    async def _write_routes(self, routes: Sequence[TableRoute]) -> None:
+        if routes:
+            interface = await self._prepare_device()
+            messages = [
+                encode_route(route._replace(interface=interface), present=True)
+                async for route in paced(routes)
+            ]
+            await self._execute(messages, f"cannot add a route to the device {DEVICE}")
+
+    async def _write_rules(self, version: int, rules: Collection[Rule], *, replaced_table: int = 0) -> int:
+        """Add rules, and delete all others that lead to `replaced_table`. Returns how many were added."""
+        listed = await self._listed_rules(version)
+        first = Rule(RULE_PRIORITY, MAIN_TABLE, any_source(version), DEFAULT_LENGTH[version])
+        ours = list(filter(_is_ours, listed))
+        obsolete = [rule for rule in ours if rule.table == replaced_table and rule not in rules]
+        kept = [rule for rule in ours if rule not in obsolete]
+        present = set(ours)
+        added = [rule for rule in rules if rule not in present]
+        if first not in listed and (kept or added):
+            # Rules of one priority apply in the order of their creation, and this one must come first.
+            # A deletion removes the older of two equal rules.
+            added, obsolete = [first, *kept, *added], ours
+        elif first in listed and not kept and not added:
+            obsolete.append(first)
+        await self._execute(_encode_rules(added, present=True), "cannot add a routing rule")
+        await self._execute(
+            _encode_rules(obsolete, present=False), "cannot delete a routing rule", done=_ABSENT
+        )
+        return len(added)
+
+    async def _listed_rules(self, version: int) -> list[Rule]:
+        request = encode_rule_dump(version)
+        try:
+            return await self._requests.dump(request, decode_rule, what="cannot list routing rules")
+        except KernelError as error:
+            if error.errno in _NO_SUCH_FAMILY:
+                return []
+            raise
 
     async def create_device(self) -> None:
         """Create the device ahead of need. A failure is reported when a guard is added.
@@ -152,6 +208,14 @@ class GuardTables:
         for refusal in await self._requests.execute(messages) if messages else ():
             if refusal is not None and refusal.errno not in done:
                 raise refusal.to_error(what)
+
+
+def _is_ours(entry: Rule | TableRoute) -> bool:
+    return entry.table in NETWORK_TABLES or entry.table in DEPARTURE_TABLES
+
+
+def _key(route: TableRoute) -> _RouteKey:
+    return route.table, route.destination, route.metric or _DEFAULT_METRIC[route.destination.version]
 
 
 def _encode_rules(rules: Iterable[Rule], *, present: bool) -> list[bytearray]:

@@ -25,6 +25,8 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
+from gossipsa.backends.kernel.xfrm._kept import KeptObjects
+from gossipsa.backends.kernel.xfrm._policy_ledger import PolicyLedger
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.data_paths import XfrmDataPaths
@@ -36,16 +38,14 @@ from gossipsa.backends.kernel.xfrm.guard_tables import NETWORK_TABLES, GuardTabl
 from gossipsa.backends.kernel.xfrm.guards import Guards
 from gossipsa.backends.kernel.xfrm.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
-from gossipsa.backends.kernel.xfrm.policies import Policies, PolicyRecord, decode_own_policy
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
+from gossipsa.backends.kernel.xfrm.policies import Policies, PolicyRecord
 from gossipsa.backends.kernel.xfrm.policy_listing import PolicyListing
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
-from gossipsa.backends.kernel.xfrm.uapi import UserPolicyId, XfrmMessageType
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network
@@ -134,6 +134,7 @@ class XfrmKernel:
 
     Attributes:
         counters: lost events and other failures, for metrics.
+        kept: repairs what other programs delete; None unless `xfrm` is a `PolicyLedger`.
         departure_routes: the guards of clients that have moved away.
         absence_guards: the guards of clients whose traffic is here without their SAs.
         data_paths: installs clients ahead of the IKE daemon.
@@ -180,6 +181,17 @@ class XfrmKernel:
         self.data_paths = XfrmDataPaths(xfrm, associations, ike)
         self._limits = limits
         self._ike_messages = ike_messages
+        self.kept: KeptObjects | None = None
+        if isinstance(xfrm, PolicyLedger):
+            self.kept = KeptObjects(
+                ledger=xfrm,
+                associations=associations,
+                client_routes=self._routes,
+                guard_tables=self._guard_tables,
+                routing_protocol=settings.routing_protocol,
+                routing_port=route.port,
+                event_buffer_bytes=settings.event_buffer_bytes,
+            )
 
     def traffic_meter(self, ledger: TrafficLedger) -> TrafficMeter:
         """Start counting the traffic of SAs. The caller runs the meter. Raises KernelError."""
@@ -311,12 +323,10 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
     send_limit, limits = trio.open_memory_channel[SaExpireEvent](settings.limit_events_max)
     send_ike, ike_messages = trio.open_memory_channel[IkeDatagram](settings.ike_messages_max)
     with (
-        RequestSocket(NETLINK_XFRM, timeout_s=settings.answer_timeout_s) as xfrm,
+        PolicyLedger(timeout_s=settings.answer_timeout_s) as xfrm,
         RequestSocket(NETLINK_ROUTE, timeout_s=settings.answer_timeout_s) as route,
     ):
-        left = await xfrm.dump(
-            encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
-        )
+        left = await xfrm.inherit()
         listing = PolicyListing(xfrm, buffer_bytes=settings.event_buffer_bytes)
         departures = Departures(xfrm=xfrm, route=route, left=left)
         associations = SecurityAssociations(xfrm, window_packets=settings.replay_window_packets)

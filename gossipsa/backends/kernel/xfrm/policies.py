@@ -51,8 +51,8 @@ BLOCK_USER = 0x67737061
 GUARD_USER = 0x67737067
 """The `user` value in the selectors of guards (see `guards`): "gspg"."""
 
-ABSENCE_USER = 0x67737077
-"""The `user` value in the selectors of `_absence_guards`: "gspw"."""
+ABSENCE_USER = 0x67737062
+"""The `user` value in the selectors of `_absence_guards`: "gspb"."""
 
 _OWN_USERS = frozenset({BLOCK_USER, GUARD_USER, ABSENCE_USER})
 _USER = struct.Struct("=I")
@@ -75,6 +75,7 @@ class PolicyRecord(NamedTuple):
     """True for a policy without an SA, whose traffic makes charon connect (`start_action = trap`)."""
     sa: SaId | None = None
     """The SA that an outbound policy names."""
+    reqid: int = 0
 
 
 class Policies:
@@ -372,6 +373,11 @@ def _end(selector: Selector, *, is_destination: bool) -> Network:
     return ipaddress.ip_network((unpack_address(packed, selector.family), prefix_bits), strict=False)
 
 
+def is_own_selector(selector: bytes) -> bool:
+    """True for the encoded selector of gossipsa's block or guard."""
+    return _USER.unpack_from(selector, _USER_OFFSET)[0] in _OWN_USERS
+
+
 def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
     """Decode a NEWPOLICY message of a dump. Returns None unless it is gossipsa's block or guard.
 
@@ -404,11 +410,12 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
     width = 32 if selector.family == family_of(ipaddress.IPv4Address(0)) else 128
     if max(selector.destination_prefix_bits, selector.source_prefix_bits) > width:
         raise NetlinkFormatError("selector of a policy has an impossible prefix")
-    mark, interface_id, is_trap, sa = None, 0, False, None
+    mark, interface_id, is_trap, sa, reqid = None, 0, False, None, 0
     try:
         for kind, value, _ in split_attributes(buffer, start + _INFO_BYTES, end):
             if kind == XfrmAttribute.TMPL:
                 template = UserTemplate(*UserTemplateField.layout.unpack_from(buffer, value))
+                reqid = template.reqid
                 is_trap = info.direction == Direction.OUT and not any(template.spi)
                 if info.direction == Direction.OUT and not is_trap:
                     sa = _named_sa(template, selector)
@@ -418,7 +425,7 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
                 (interface_id,) = struct.unpack_from("=I", buffer, value)
     except struct.error as error:
         raise NetlinkFormatError("attribute of a policy is truncated") from error
-    return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap, sa)
+    return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap, sa, reqid)
 
 
 def _named_sa(template: UserTemplate, selector: Selector) -> SaId:

@@ -33,6 +33,9 @@ from gossipsa.errors import KernelError
 
 T = TypeVar("T")
 
+OWN_SENDER = 0x67737061
+"""The sender in gossipsa's requests, which XFRM copies into its notifications. No process has this ID."""
+
 _SOL_NETLINK = 270
 _NETLINK_CAP_ACK = 10
 _NETLINK_EXT_ACK = 11
@@ -65,6 +68,11 @@ class NetlinkSocket:
         self._buffer = bytearray(_RECEIVE_BYTES)
         self._plain = _open(protocol, receive_buffer_bytes, groups)
         self._socket = trio.socket.from_stdlib_socket(self._plain)
+
+    @property
+    def port(self) -> int:
+        """The socket's address, which rtnetlink puts into the notifications of its requests."""
+        return int(self._plain.getsockname()[0])
 
     async def send(self, data: bytes | bytearray) -> None:
         """Send one datagram, which the kernel has processed when this returns. Raises OSError."""
@@ -288,7 +296,7 @@ class RequestSocket(NetlinkSocket):
         if base + len(messages) > 0xFFFFFFFF:
             base = 1
         for index, message in enumerate(messages):
-            struct.pack_into("=I", message, _SEQUENCE_OFFSET, base + index)
+            struct.pack_into("=II", message, _SEQUENCE_OFFSET, base + index, OWN_SENDER)
         self._next_sequence = base + len(messages)
         self._taken += len(messages)
         return base

@@ -9,7 +9,7 @@ import errno
 import ipaddress
 import struct
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address
 from socket import AF_INET, AF_INET6
 from typing import NamedTuple
@@ -200,6 +200,10 @@ class Routes:
     async def dump(self) -> tuple[Destination, ...]:
         """Return the destinations of all client routes. Raises KernelError."""
         return tuple(await self.generations())
+
+    async def present(self) -> Container[Destination]:
+        """Like `dump`, but without holding up changes, which it may or may not show. Raises KernelError."""
+        return await self._read_metrics()
 
     async def generations(self) -> dict[Destination, int]:
         """Read the generation of each client route from the kernel. Raises KernelError."""

@@ -35,6 +35,8 @@ class XfrmMessageType(IntEnum):
     EXPIRE = 0x18
     UPDPOLICY = 0x19
     UPDSA = 0x1A
+    FLUSHSA = 0x1C
+    FLUSHPOLICY = 0x1D
     NEWAE = 0x1E
     GETAE = 0x1F
 
@@ -60,6 +62,7 @@ class Group(IntEnum):
     """XFRMNLGRP_*: multicast groups."""
 
     EXPIRE = 2
+    SA = 3
     POLICY = 4
 
 

@@ -14,6 +14,7 @@ from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_
 from gossipsa.core.model.effects import NoteClientNetworks
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._move_guards import MoveGuards
+from gossipsa.daemon._upkeep import Upkeep
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.guards.test_absent_clients import ONE, client_state
@@ -103,10 +104,10 @@ async def test_host_is_guarded_ahead_and_after_a_flush(real_policy_rig: XfrmRig)
     guards = standby(real_policy_rig.kernel, l2tp(), l2tp(peer=CLIENT + 1))
     async with trio.open_nursery() as nursery:
         nursery.start_soon(guards.run)
+        nursery.start_soon(Upkeep(real_policy_rig.kernel, served=tuple, report=lambda _: None).run)
         await eventually(lambda: not sends())
         run("ip xfrm policy flush")
-        await guards.address_arrives(GATEWAY)
-        assert not sends()
+        await eventually(lambda: not sends())
         assert not sends(destination=CLIENT + 1)
         nursery.cancel_scope.cancel()
 

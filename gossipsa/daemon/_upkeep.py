@@ -1,0 +1,131 @@
+"""Puts back what other programs delete from the host, and reports what stays missing.
+
+Each kind of object has one function that compares and repairs. It runs when the kernel reports another
+program's change, again while it fails, and in a slow sweep. Lost SAs are passed on to the reconciler.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+import trio
+
+from gossipsa.backends.install.client_parts import sa_pairs
+from gossipsa.backends.kernel._repair import Repair, Repaired
+from gossipsa.backends.kernel.backend import Kernel, SaId
+from gossipsa.core.model.effects import Report
+from gossipsa.errors import GossipsaError
+from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState
+from gossipsa.plain_text import plural
+
+if TYPE_CHECKING:
+    from gossipsa.backends.kernel.xfrm._kept import KeptObjects
+
+SWEEP_S = 60.0
+"""The sweep finds what no notification shows, such as a route that another one has replaced."""
+RETRY_S = 0.5
+OVERDUE_S = 2.0
+"""A repair that has failed for this long is reported."""
+_PAUSE_S = 0.05
+_PAUSE_MAX_S = 1.0
+
+
+class _Problem(NamedTuple):
+    since_s: float
+    text: str = ""
+    """Empty until the repair is overdue."""
+
+
+class Upkeep:
+    """Runs the repairs. Each kind has its own task, so that an address never waits for 10,000 routes.
+
+    Args:
+        served: returns the clients of this gateway.
+        suspect: is given the SAs that another program may have deleted; None for all of them.
+        unrepaired_clients: returns the clients whose lost SAs have not been replaced, with the reasons.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        *,
+        served: Callable[[], Iterable[ClientState]],
+        report: Callable[[Report], None],
+        suspect: Callable[[Iterable[SaId] | None], None] = lambda _: None,
+        unrepaired_clients: Callable[[], Mapping[ClientId, str]] = dict,
+    ) -> None:
+        # No other program can change the in-memory kernel.
+        self._kept: KeptObjects | None = getattr(kernel, "kept", None)
+        self._served = served
+        self._report = report
+        self._suspect = suspect
+        self._unrepaired_clients = unrepaired_clients
+        self._problems: dict[str, _Problem] = {}
+
+    def unrepaired(self) -> tuple[str, ...]:
+        """Describe what is missing from the host, one line for each kind of object."""
+        lines = [each.text for each in self._problems.values() if each.text]
+        if clients := self._unrepaired_clients():
+            lines.append(f"SAs of {plural(len(clients), 'client')}: {next(iter(clients.values()))}")
+        return tuple(lines)
+
+    async def run(self) -> None:
+        """Keep policies, guard tables and client routes until cancelled. Raises KernelError."""
+        if self._kept is None:
+            return
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._keep_policies, self._kept)
+            nursery.start_soon(self.keep, "guard rules and routes", self._kept.guard_tables.repair)
+            nursery.start_soon(self.keep, "client routes", self._kept.client_routes.repair)
+
+    async def keep(self, kind: str, repair: Repair) -> None:
+        """Keep one kind of routes, rules or addresses until cancelled. Raises KernelError."""
+        if self._kept is None:
+            return
+        with self._kept.routing_notifications() as notifications:
+            was_notified = False
+            while True:
+                await notifications.read()
+                await self._attempt(kind, repair)
+                # The kernel announces a link's change before it deletes the routes, so look twice.
+                with trio.move_on_after(
+                    RETRY_S if was_notified or kind in self._problems else SWEEP_S
+                ) as wait:
+                    await notifications.wait()
+                was_notified = not wait.cancelled_caught
+
+    async def _keep_policies(self, kept: KeptObjects) -> None:
+        kind, sweep_s = "IPsec policies", trio.current_time()
+        with kept.xfrm_notifications() as notifications:
+            watch = kept.xfrm_watch(notifications, served=self._served_sas, suspect=self._suspect)
+            while True:
+                if is_sweep := trio.current_time() >= sweep_s:
+                    sweep_s = trio.current_time() + SWEEP_S
+                await self._attempt(kind, partial(watch.repair, sweep=is_sweep))
+                is_open = watch.is_waiting or kind in self._problems
+                with trio.move_on_at(trio.current_time() + RETRY_S if is_open else sweep_s):
+                    await notifications.wait()
+
+    def _served_sas(self) -> set[SaId]:
+        return {outbound for state in self._served() for outbound, _ in sa_pairs(state)}
+
+    async def _attempt(self, kind: str, repair: Repair) -> None:
+        """Repair and report. Then pause, so that a stream of changes cannot occupy the daemon."""
+        began_s = trio.current_time()
+        try:
+            restored, problem = await repair()
+        except GossipsaError as error:
+            restored, problem = Repaired(problem=str(error))
+        now_s = trio.current_time()
+        if restored:
+            self._report(Report(event="host-repaired", count=restored, detail=kind))
+        if not problem:
+            self._problems.pop(kind, None)
+        elif now_s - (known := self._problems.setdefault(kind, _Problem(began_s))).since_s >= OVERDUE_S:
+            self._problems[kind] = _Problem(known.since_s, f"{kind}: {problem}")
+            if not known.text:
+                self._report(Report(event="repair-failed", detail=self._problems[kind].text))
+        await trio.sleep(min(_PAUSE_S + 2 * (now_s - began_s), _PAUSE_MAX_S))
