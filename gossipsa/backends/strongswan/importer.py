@@ -23,7 +23,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavai
 from gossipsa.backends.strongswan.ha_codec import encode_in_each
 from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
 from gossipsa.backends.strongswan.import_datagrams import ImportDatagrams, import_datagrams
-from gossipsa.backends.strongswan.import_plan import delete_messages
+from gossipsa.backends.strongswan.import_plan import delete_messages, message_id_message
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, ListedIkeSa
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
@@ -53,6 +53,10 @@ def _prepare(number: int, state: ClientState, means: CharonMeans, *, is_decoy: b
     if len(sent.ike_sas) < len(state.ike_sas):
         # charon may still have the client under a former IKE_SA.
         datagrams = replace(datagrams, deletes=tuple(encode_in_each(delete_messages(state), means.formats)))
+    if is_decoy and not (sent.ike_sa.message_id_initiator or sent.ike_sa.message_id_responder):
+        # charon adds policies after SAs. Only by reading a further message does it show that they are there.
+        barrier = encode_in_each([message_id_message(sent.ike_sa, 0)], means.formats)
+        datagrams = replace(datagrams, stages=((*datagrams.stages[0], *barrier),))
     return _Prepared(number=number, state=state, is_decoy=is_decoy, datagrams=datagrams)
 
 
