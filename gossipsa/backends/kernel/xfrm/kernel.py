@@ -215,6 +215,9 @@ class XfrmKernel:
     async def replace_sas(self, sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         return await self._associations.replace(sas)
 
+    async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+        return await self._associations.withdraw(keys)
+
     async def find_decoys(self, keys: Sequence[SaKey]) -> tuple[SaId, ...]:
         return await self._associations.find_decoys(keys)
 
