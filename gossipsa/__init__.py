@@ -19,7 +19,7 @@ Start with docs/internals/architecture.md, then read `core.gateway`.
 
 from gossipsa import compat as _compat
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 """The only definition of the version. The wheel and the Debian packages read it from here."""
 
 _compat.install()
