@@ -52,9 +52,11 @@ from gossipsa.daemon import admin, admin_client
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.state_files import (
     CALLED_FILE,
+    GATEWAYS_FILE,
     MEMBERS_FILE,
     PINNED_FILE,
     read_called_owners,
+    read_gateways,
     read_members,
     read_pins,
 )
@@ -465,6 +467,15 @@ def _operator() -> Iterator[Target]:
         syntax=Syntax.TEXT,
     )
     yield Target(
+        name="gateways-file",
+        run=_gateways_of_file,
+        refuses=(),
+        seeds=(f"198.51.100.1:7946 {encode(identity_of('a')).hex()}\n".encode(),),
+        input_bytes_max=_FILE_BYTES_MAX,
+        covers=(name_of(read_gateways),),
+        syntax=Syntax.TEXT,
+    )
+    yield Target(
         name="pinned-file",
         run=_pins_of_file,
         refuses=(),
@@ -494,6 +505,12 @@ def _called_owners_of_file(data: bytes) -> object:
     files = directory()
     (files / CALLED_FILE).write_bytes(data)
     return read_called_owners(files)
+
+
+def _gateways_of_file(data: bytes) -> object:
+    files = directory()
+    (files / GATEWAYS_FILE).write_bytes(data)
+    return read_gateways(files)
 
 
 def _pins_of_file(data: bytes) -> object:
