@@ -458,6 +458,9 @@ class Adoption(FailoverComponent):
                 ownership = Ownership.of(kept.unpack())
                 for name in holders:
                     taken.setdefault(name, []).append(ownership)
+                # The announcement is sent only once.
+                # mark: superseded-copy-dropped
+                self._replicator.drop_superseded(record, holders, kept.owner)
                 continue
             if record.epoch.counter:
                 # Epoch 0 marks a record returned by the client's new owner, which already serves it.

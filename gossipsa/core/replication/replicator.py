@@ -435,6 +435,14 @@ class Replicator:
         if len(self._released) > DROPS_MAX:
             del self._released[next(iter(self._released))]
 
+    def drop_superseded(
+        self, record: ClientRecord, holders: Iterable[GatewayName], owner: GatewayName
+    ) -> None:
+        """Have gateways drop an earlier instance's record, once its new owner has had time to replicate."""
+        for name in holders:
+            self._drops.add(name, RecordVersion.of(record))
+            self._drops.wait_for(record.client, owner, now_ns=self._flushed_ns)
+
     def take_has_released(self) -> bool:
         """Return whether a client was released since the last call. A replica may have missed the release."""
         has_released, self._has_released = self._has_released, False
