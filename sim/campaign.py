@@ -14,6 +14,7 @@ from pathlib import Path
 
 from sim.fates import Fate, summarise
 from sim.marks import watched
+from sim.reach import Cause, Reach
 from sim.scenarios.scenario import with_fates
 from sim.schedule import Schedule
 from sim.shrink import shrink
@@ -37,6 +38,8 @@ class Result:
     reproduction: str
     fates: Mapping[str, Fate]
     """By client. Empty after a violation, which cuts the run short."""
+    causes: Mapping[str, Cause]
+    """By broken client."""
 
 
 @contextmanager
@@ -56,7 +59,8 @@ Draw = Callable[[int], Schedule]
 
 def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = None) -> Result:
     """Draws and runs the schedule of a seed."""
-    with _no_garbage_looked_for(), watched((), without=without):
+    reach = Reach()
+    with _no_garbage_looked_for(), watched((), without=without), reach.tapped():
         outcome = with_fates(run_schedule(draw(seed), seed))
     return Result(
         seed=seed,
@@ -65,6 +69,11 @@ def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = Non
         violation=str(outcome.violation or ""),
         reproduction=outcome.reproduction,
         fates=outcome.fates,
+        causes={
+            name: reach.cause(outcome.cluster.clients[name])
+            for name, fate in outcome.fates.items()
+            if fate.is_broken
+        },
     )
 
 
@@ -134,11 +143,13 @@ def campaign(
     count = simulated_ns = 0
     failed: list[Result] = []
     fates: list[Fate] = []
+    causes: list[Cause] = []
     for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
         count += 1
         simulated_ns += result.simulated_ns
         fates += result.fates.values()
-        if broken := [f"{name}: {fate}" for name, fate in result.fates.items() if fate.is_broken]:
+        causes += result.causes.values()
+        if broken := [f"{name}: {result.fates[name]} ({cause})" for name, cause in result.causes.items()]:
             say(f"seed {result.seed} BROKEN {', '.join(broken)}\n  again: {result.reproduction}")
         if result.checker is not None:
             failed.append(result)
@@ -150,6 +161,8 @@ def campaign(
         f"{os.cpu_count()} cores, {simulated_ns / SECOND_NS:.0f} s simulated ({speed:.0f} a second)"
     )
     say(summarise(fates) + (", without those of the failed seeds" if failed else ""))
+    for cause in Cause:
+        say(f"  {causes.count(cause)} broken: {cause}")
     failed.sort(key=lambda result: result.seed)
     for result in failed[:shrunk_max]:
         with watched((), without=without):

@@ -11,8 +11,8 @@ from functools import partial
 
 from sim.fates import Fate
 from sim.fault_kinds import Scene, inflict
-from sim.grid.reach import Reach
 from sim.grid.schedules import CLIENT, Row, actions
+from sim.reach import Reach, newest_facts
 from sim.scenarios.scenario import WARM_UP_NS, Run, with_fates
 from sim.schedule import Fault, Schedule
 from sim.standard import prepare_schedule
@@ -48,7 +48,6 @@ def run_row(row: Row, *, seed: int = 0, is_fine: bool = False) -> list[Cell]:
     run.scenario = replace(run.scenario, healed_s=schedule.healed_ms / 1_000, rest_s=_REST_S)
     with reach.tapped():
         run.advance(0)
-        reach.demand(run.stage.cluster.clients[CLIENT])
         cells = [_in_fork(partial(_finish, run, reach, schedule))]
         for action in actions(cells[0].moved_ms, is_fine=is_fine):
             run.advance(action.at_ms * MILLISECOND_NS)
@@ -76,6 +75,8 @@ def run_grid(
 def _finish(run: Run, reach: Reach, schedule: Schedule, action: Fault | None = None) -> Cell:
     cluster = run.stage.cluster
     client = cluster.clients[CLIENT]
+    # What the client had before its action has had the time to reach a standby.
+    older = newest_facts(client)
     if action is not None:
         schedule = Schedule(schedule.gateways, schedule.clients, (*schedule.faults, action))
         inflict(Scene(cluster=cluster, faults=run.stage.faults, schedule=schedule), action)
@@ -87,7 +88,9 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, action: Fault | None = N
     return Cell(
         reproduction=f"python -m sim replay '{schedule}' --seed {outcome.seed}",
         problem=str(fate if is_lost else outcome.violation or ""),
-        is_unavoidable=is_lost and has_crash and not reach.is_complete(client),
+        is_unavoidable=is_lost
+        and has_crash
+        and not all(map(reach.has_survived, newest_facts(client) - older)),
         moved_ms=next(((at_ns - SECOND_NS - WARM_UP_NS) // MILLISECOND_NS for at_ns in moves_ns), None),
     )
 

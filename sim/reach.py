@@ -1,0 +1,143 @@
+"""Records which daemons have ever received a client's keys and address, to explain why it was lost.
+
+It taps what arrives at the daemons, and forgets nothing. So a daemon that receives a record and then refuses
+or drops it still counts as having it, until it dies.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+from gossipsa.core.gateway import Gateway
+from gossipsa.core.mesh import mesh_port
+from gossipsa.core.model.replication_messages import PutRecords, ReturnRecords
+from gossipsa.core.model.ticket import TicketBody, TicketKey
+from gossipsa.core.model.ticket_messages import GiveTicketKey
+from gossipsa.core.tickets import issuing
+from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
+from sim.client import Client
+from sim.cluster import Cluster
+from sim.host import Host
+from sim.ike_daemon import DaemonSession
+from sim.mutations.mutation import patched
+from sim.process import Process
+
+Fact = IkeSpis | int | IpAddress | bytes
+"""An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, or a ticket key by its name."""
+
+
+class Cause(StrEnum):
+    """Why a client is broken, judged by what became of its IKE keys."""
+
+    POWER = "every host with its keys lost power"
+    RESTARTS = "every daemon with its keys restarted"
+    RACE = "a running daemon has had its keys"
+
+
+class _Holder(NamedTuple):
+    host: Host
+    kernel: object
+    """Identifies one boot of the host."""
+    daemon: object
+    """A gossipsa process or an IKE daemon."""
+
+
+class Reach:
+    """The holders of each fact, in one run."""
+
+    def __init__(self) -> None:
+        self._holders: defaultdict[Fact, set[_Holder]] = defaultdict(set)
+        self._by_core: dict[object, _Holder] = {}
+        self._in_run: list[Fact] = []
+        """The facts of the core that is handling an input."""
+
+    @contextmanager
+    def tapped(self) -> Iterator[None]:
+        """Record the arrivals within this context."""
+        taps: tuple[tuple[object, str, Callable[..., None]], ...] = (
+            (Cluster, "start_process", self._note_start),
+            (Gateway, "handle_all", self._note_run),
+            (mesh_port, "read_message", self._note_received),
+            (mesh_port, "write_message", self._note_sent),
+            (issuing, "write_ticket", self._note_ticket),
+            (Host, "receive_ike", self._note_packet),
+            (Host, "client_changed", self._note_session),
+        )
+        with ExitStack() as stack:
+            for owner, name, note in taps:
+                stack.enter_context(patched(owner, name, _followed_by(getattr(owner, name), note)))
+            yield
+
+    def has_survived(self, fact: Fact) -> bool:
+        """Return whether the fact has reached a host that has kept its power since."""
+        return any(each.host.is_up and each.host.kernel is each.kernel for each in self._holders[fact])
+
+    def cause(self, client: Client) -> Cause:
+        """Classify a broken client."""
+        spis = client.session.state.ike_sa.spis
+        if any(each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders[spis]):
+            return Cause.RACE
+        return Cause.RESTARTS if self.has_survived(spis) else Cause.POWER
+
+    def _add(self, facts: Iterable[Fact], *holders: _Holder) -> None:
+        for fact in facts:
+            self._holders[fact].update(holders)
+
+    def _note_start(self, process: Process, _: Cluster, host: Host, *__: object) -> None:
+        self._by_core[process.core] = _Holder(host, host.kernel, process)
+
+    def _note_run(self, _: object, core: Gateway, *__: object) -> None:
+        if self._in_run:
+            self._add(self._in_run, self._by_core[core])
+            self._in_run.clear()
+
+    def _note_received(self, decoded: tuple[object, int], *_: object) -> None:
+        match decoded[0]:
+            case PutRecords(copies=copies):
+                self._in_run += (fact for copy in copies for fact in _facts(copy.record.state))
+            case ReturnRecords(records=records):
+                self._in_run += (fact for record in records for fact in _facts(record.state))
+
+    def _note_sent(self, _: bytes, message: object, *__: object) -> None:
+        if isinstance(message, GiveTicketKey):
+            self._in_run.append(message.key.name)
+
+    def _note_ticket(self, _: object, body: TicketBody, keys: Sequence[TicketKey]) -> None:
+        """A ticket counts for every daemon that could open it."""
+        for key in keys:
+            self._add(_facts(body), *self._holders[key.name])
+
+    def _note_packet(self, _: None, host: Host, __: bytes, source: Endpoint, ___: Endpoint) -> None:
+        if host.is_up:
+            self._add([source.address], _Holder(host, host.kernel, host.ike_daemon))
+
+    def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
+        self._add(_facts(known.state), _Holder(host, host.kernel, host.ike_daemon))
+        if host.process is not None and known.follower == host.process.boot:
+            self._add(_facts(known.state), _Holder(host, host.kernel, host.process))
+
+
+def newest_facts(client: Client) -> set[Fact]:
+    """Return the client's current IKE_SA, its newest CHILD_SA and its address."""
+    state = client.session.state
+    return {state.ike_sa.spis, client.endpoint.address, *(each.outbound_spi for each in state.children[-1:])}
+
+
+def _facts(state: ClientState | TicketBody) -> tuple[Fact, ...]:
+    return (state.ike_sa.spis, state.ike_sa.remote.address, *(each.inbound_spi for each in state.children))
+
+
+def _followed_by(function: Callable[..., Any], note: Callable[..., None]) -> Callable[..., Any]:
+    """Wrap a function, so that `note` gets its result and its positional arguments."""
+
+    def wrapped(*arguments: Any, **named: Any) -> Any:
+        result = function(*arguments, **named)
+        note(result, *arguments)
+        return result
+
+    return wrapped
