@@ -1,4 +1,4 @@
-"""Recovers a client of a service address whose former owner answered an IKE_SA rekey after the takeover.
+"""Recovers a client whose former owner answered a rekey that the new owner knows nothing of.
 
 A stalled gateway resumes with the client's rekey request in its receive queue, and its IKE daemon answers it.
 If the client accepts that answer, it has an IKE_SA that only the former owner knows. The new owner still
@@ -8,6 +8,11 @@ Without a service address the former owner reclaims the client itself (conflict.
 because the address has moved. But it still replicates its record to the new owner, which therefore sends a
 request on the new IKE_SA. If the client answers, the new owner reinstalls it from that record. If the client
 does not answer, nothing changes.
+
+After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
+only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new
+owner reinstalls the deleted one with random keys, and rekeys it. The client answers CHILD_SA_NOT_FOUND, and
+the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25).
 """
 
 from __future__ import annotations
@@ -20,13 +25,22 @@ from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, with_endpoints
-from gossipsa.core.failover.states import Event
+from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.effects import RemoveClient
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId
-from gossipsa.ipsec.security_association import ClientState, IkeSpis
+from gossipsa.ikev2.errors import IkeMessageError
+from gossipsa.ikev2.message import open_message, peek_header
+from gossipsa.ikev2.payloads import Delete
+from gossipsa.ikev2.registry import ProtocolId
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
+
+_DELETION_NS = 1_000_000_000
+"""By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
 
 
 class _Probe(msgspec.Struct):
@@ -46,7 +60,9 @@ class LateRekeys(FailoverComponent):
         self._probes: dict[ClientId, _Probe] = {}
         self._clients: dict[IkeSpis, ClientId] = {}
         """The probed client, by the IKE_SA of its probe."""
-        self._deadlines.on(Due.LATE_REKEY, self._send)
+        self._deleted: dict[ClientId, tuple[ChildSa, ...]] = {}
+        """The inherited CHILD_SAs that each client has just asked to delete."""
+        self._deadlines.on(Due.LATE_REKEY, self._timed_out)
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Start a probe if a record with a lower epoch has a successor of an owned client's IKE_SA."""
@@ -83,7 +99,15 @@ class LateRekeys(FailoverComponent):
             self._send(context, now_ns)
 
     def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
-        """Reinstall a client if the message is its response to a probe."""
+        """Reinstall a client if the message is its response to a probe, and watch for deletions."""
+        owned = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
+        if owned is not None and (children := _deleted_by(data, owned)):
+            self._deleted[owned.client] = tuple(
+                {
+                    each.outbound_spi: each for each in (*self._deleted.get(owned.client, ()), *children)
+                }.values()
+            )
+            self._deadlines.set(Due.LATE_REKEY, owned, now_ns + _DELETION_NS)
         context = self._contexts.ours(self._clients.get(spis))
         if context is None or not self._probes[context.client].redirect.hear(data):
             return
@@ -91,6 +115,15 @@ class LateRekeys(FailoverComponent):
         if context.in_takeover is None:
             # mark: reinstalled-after-late-rekey
             self._reinstall(context, probe, now_ns)
+
+    def _timed_out(self, context: ClientContext, now_ns: int) -> None:
+        deleted = self._deleted.pop(context.client, ())
+        if context.client in self._probes:
+            self._send(context, now_ns)
+        elif context.state is State.OURS and not context.is_contested:
+            present = set(map(_traffic_of, context.record.state.children))
+            if lost := [each for each in deleted if _traffic_of(each) not in present]:
+                self._recreate(context, lost, now_ns)
 
     def _send(self, context: ClientContext, now_ns: int) -> None:
         if context.client not in self._probes:
@@ -110,6 +143,7 @@ class LateRekeys(FailoverComponent):
     def _end(self, context: ClientContext) -> _Probe:
         probe = self._probes.pop(context.client)
         del self._clients[probe.redirect.spis]
+        self._deleted.pop(context.client, None)
         self._deadlines.cancel(Due.LATE_REKEY, context)
         return probe
 
@@ -119,22 +153,74 @@ class LateRekeys(FailoverComponent):
         Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
         sent. As in a switchover there is no claim: the former owner would refuse it.
         """
-        redirect = probe.redirect
         self._outbox.report(
             "client-ahead",
             client=context.client,
             gateway=probe.record.owner,
             detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
+        record = _with_sas_of(context.record, probe)
+        self._take_again(context, record, Attempt.after_late_rekey(record, probe.redirect), now_ns)
+
+    def _recreate(self, context: ClientContext, lost: list[ChildSa], now_ns: int) -> None:
+        """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
+        detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
+        self._outbox.report("client-ahead", client=context.client, detail=detail)
+        ours, ike_sa = context.record, context.ike_sa
+        placeholders = (
+            msgspec.structs.replace(each, ike_spis=ike_sa.spis, nonce_i=self._entropy(len(each.nonce_i)))
+            for each in lost
+        )
+        state = msgspec.structs.replace(ours.state, children=(*ours.state.children, *placeholders))
+        record = msgspec.structs.replace(ours, state=state)
+        keys = {key.outbound_spi: key for key in (*record.as_brought().keys, *ours.keys)}
+        record = msgspec.structs.replace(record, keys=tuple(keys.values()))
+        attempt = Attempt.of(record)
+        attempt.owner_released()
+        if self._advertised_addresses.is_address_here(ike_sa.local.address):
+            attempt.claim({}, with_address=ike_sa.local.address)
+        self._take_again(context, record, attempt, now_ns)
+
+    def _take_again(
+        self, context: ClientContext, record: ClientRecord, attempt: Attempt, now_ns: int
+    ) -> None:
         ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
-        self._store.put(RecordCopy(record=_with_sas_of(ours, probe)))
-        record = self._store.get(ours.client)
-        assert record is not None
-        attempt = Attempt.after_late_rekey(record, redirect)
+        self._store.put(RecordCopy(record=record))
         self._numbers.choose(attempt, record)
         self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
         self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
+
+
+def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
+    """Return the inherited CHILD_SAs that a client's request deletes, if an unseen rekey may precede it."""
+    taken, ike_sa = context.whereabouts.taken, context.ike_sa
+    if taken is None or refuses_child_rekeys(ike_sa):
+        return []
+    # The IKE daemon may report the deletion before the request gets here.
+    current = context.record.state.children
+    inherited = {each.outbound_spi: each for each in taken.state.children}
+    replaced = {_traffic_of(each) for each in current if each.outbound_spi not in inherited}
+    inherited = {spi: each for spi, each in inherited.items() if _traffic_of(each) not in replaced}
+    if not inherited:
+        return []
+    try:
+        header = peek_header(data)
+        first = max(taken.state.ike_sa.message_id_responder + 1, ike_sa.message_id_responder - 1)
+        if header.is_response or header.message_id < first:
+            return []
+        message = open_message(data, ike_keys_of(ike_sa))
+    except (IkeMessageError, CallerError):
+        return []
+    if message.is_initiator == ike_sa.we_initiated:
+        return []
+    deletes = (each for each in message.payloads if isinstance(each, Delete))
+    spis = {int.from_bytes(spi) for each in deletes if each.protocol == ProtocolId.ESP for spi in each.spis}
+    return [each for spi, each in inherited.items() if spi in spis]
+
+
+def _traffic_of(child: ChildSa) -> object:
+    return (child.local_selectors, child.remote_selectors)
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:

@@ -336,6 +336,9 @@ class Takeovers(FailoverComponent):
         """True if the instance that was declared dead is alive, and still has the client and its address."""
         if attempt.released or attempt.consented or attempt.with_address:
             return False
+        if attempt.redirect is not None and attempt.redirect.next_message_id:
+            # The client has responded. If it does not echo cookies, it has already moved here.
+            return False
         owner = GatewayInstance(attempt.owner, attempt.base.boot)
         return self._peers.is_alive(attempt.owner) and self._peers.holder(attempt.owner) == owner
 

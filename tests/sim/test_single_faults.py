@@ -1,0 +1,41 @@
+"""One fault that meets one kind of client, or one client action, leaves the session intact."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.fates import Fate
+from sim.fault_kinds import as_shipped
+from sim.scenarios.scenario import with_fates
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule, run_schedule
+from sim.trace import Trace
+from sim.virtual_clock import SECOND_NS
+
+
+def served(schedule: str, seed: int = 1) -> Trace:
+    outcome = with_fates(run_schedule(as_shipped(parse_schedule(schedule)), seed))
+    assert outcome.violation is None
+    assert set(outcome.fates.values()) == {Fate.SERVED}
+    return outcome.cluster.trace
+
+
+@pytest.mark.parametrize(("method", "seed"), [("", 849), ("0 service lan", 505), ("0 tickets 0", 910)])
+def test_client_gets_a_new_child_sa_after_a_stalled_owner_answered_its_rekey(method: str, seed: int) -> None:
+    trace = served(f"g2 c1; {method}; 500 pause g1 +2000; 700 rekey c1 esp", seed)
+    assert any("rekeyed a CHILD_SA with its former owner" in note.text for note in trace.notes)
+
+
+def test_child_sa_that_the_client_closes_after_the_new_owners_rekey_stays_closed() -> None:
+    run = prepare_schedule(as_shipped(parse_schedule("g2 c1; 0 crash g1 +9000")), 1)
+    run.advance(6 * SECOND_NS)
+    session = run.stage.cluster.clients["c1"].session
+    session.delete_child(session.state.children[0].outbound_spi)
+    run.advance(9 * SECOND_NS)
+    assert run.violation is None
+    assert not session.state.children
+
+
+def test_takeover_of_a_client_that_has_responded_is_finished_when_the_owner_returns() -> None:
+    trace = served("g5 c5; 0 pause g4 +781; 0 quirk c4 no-cookie", 5023)
+    assert trace.counts["moved"] == 1
