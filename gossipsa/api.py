@@ -64,6 +64,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Event = Snapshot | Arrived | Changed | Left
+"""Any event of `AdminClient.watch`."""
 
 
 class AdminClient:

@@ -44,6 +44,7 @@ COMMON_CIPHERS: tuple[Cipher, ...] = (
     (Encr.AES_CBC, 256, Integ.SHA2_512_256),
     (Encr.CHACHA20_POLY1305, 256, None),
 )
+"""The ESP algorithms that most clients negotiate."""
 
 # TEST-NET-1 (RFC 5737). No policy refers to it, so the temporary SAs are never used.
 _NOWHERE = IPv4Address("192.0.2.1")
