@@ -18,6 +18,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.track.settings import TrackSettings, take_track
 from gossipsa.backends.verify.settings import VerifySettings, take_verify
 from gossipsa.config_table import ConfigTable, read_toml
+from gossipsa.core.model._cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.settings import (
     SEEDS_MAX,
@@ -260,7 +261,9 @@ def load_configuration(file: Path) -> Configuration:
         ike_port=ike_port,
         swim=_take_swim(top),
         replication=top.take_table("replication").take_settings(ReplicationSettings()),
-        takeover=top.take_table("takeover").take_settings(TakeoverSettings()),
+        takeover=top.take_table("takeover").take_settings(
+            CookieOnlySettings() if is_memory else TakeoverSettings()
+        ),
         addresses=service_addresses,
     )
     admin = top.take_table("admin")

@@ -18,6 +18,7 @@ from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import CountersRead, FrameReceived, Input, TimerDue
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.collector import collect_young
+from gossipsa.daemon.counts import Counts
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 
@@ -65,12 +66,12 @@ class RunLoop:
         self,
         core: Core,
         *,
-        unread: UnreadDatagrams,
+        unread: UnreadDatagrams | None = None,
         carry_out: Callable[[Sequence[Effect]], Sequence[Input]],
         clock_ns: Callable[[], int],
     ) -> None:
         self._core = core
-        self._unread = unread
+        self._unread = UnreadDatagrams(counts=Counts()) if unread is None else unread
         self._carry_out = carry_out
         self._clock_ns = clock_ns
         self.inputs, self._arrivals = trio.open_memory_channel[Input](INPUTS_MAX)

@@ -10,7 +10,7 @@ from ipaddress import IPv6Address, ip_address
 
 import trio
 
-from gossipsa.core.model.inputs import DatagramReceived
+from gossipsa.core.model.inputs import DatagramReceived, Input
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.errors import ConfigurationError
@@ -78,9 +78,9 @@ class MeshSocket:
         unread: the queue for received datagrams.
     """
 
-    def __init__(self, udp: socket.socket, *, unread: UnreadDatagrams, counts: Counts) -> None:
+    def __init__(self, udp: socket.socket, *, unread: UnreadDatagrams | None = None, counts: Counts) -> None:
         self._udp = udp
-        self._unread = unread
+        self._unread = UnreadDatagrams(counts=counts) if unread is None else unread
         self._counts = counts
 
     def send(self, destination: Endpoint, data: bytes) -> None:
@@ -94,11 +94,11 @@ class MeshSocket:
         else:
             self._counts.add(Count.DATAGRAMS_SENT)
 
-    async def receive(self, wake: Callable[[], None]) -> None:
+    async def receive(self, wake: Callable[[], None] | trio.MemorySendChannel[Input]) -> None:
         """Receive datagrams into the queue until cancelled.
 
         Args:
-            wake: called after each batch.
+            wake: called after each batch. If it is a channel, the batch is sent to it instead.
         """
         while True:
             await trio.lowlevel.wait_readable(self._udp)
@@ -117,4 +117,8 @@ class MeshSocket:
                     continue
                 self._unread.put(DatagramReceived(source=endpoint_of(address), data=data))
                 self._counts.add(Count.DATAGRAMS_RECEIVED)
-            wake()
+            if callable(wake):
+                wake()
+            else:
+                while datagram := self._unread.take():
+                    await wake.send(datagram)

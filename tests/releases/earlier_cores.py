@@ -58,6 +58,8 @@ class EarlierCore:
             # Its driver did not tell such things.
             return ()
         effects = self._core.handle(translated(event, self.package), now_ns=now_ns)
+        # Today's driver limits the keys of their creator without being asked.
+        effects = [effect for effect in effects if type(effect).__name__ != "FenceCreator"]
         return tuple(translated(effect, _OURS) for effect in effects if _counterpart(type(effect), _OURS))
 
     def handle_all(self, events: Iterable[Input], *, now_ns: int) -> tuple[Effect, ...]:
@@ -136,9 +138,14 @@ def _counterpart(kind: type, to: str) -> type | None:
     for old in (path, *(old for old, current in moved.items() if current == path), *elsewhere):
         names = dir(importlib.import_module(f"{_OURS}.{old}"))
         for name in names:
-            if _find(_OURS, old, name) is kind and (found := _find(to, old, name)):
+            if _stands_for(_find(_OURS, old, name), kind) and (found := _find(to, old, name)):
                 return found
     return None
+
+
+def _stands_for(old: Any, kind: type) -> bool:
+    """True for the class itself, and for the subclass that adapts it to version 0.1.0."""
+    return old is kind or (getattr(old, "__base__", None) is kind and old.__name__ == kind.__name__)
 
 
 def _find(package: str, path: str, name: str) -> type | None:

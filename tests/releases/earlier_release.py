@@ -58,13 +58,17 @@ class Release:
         """
         return made_once(self.directory, self._extract)
 
-    def _extract(self, directory: Path) -> None:
+    def unpack(self, directory: Path, *paths: str) -> None:
+        """Write these files and folders of the release into a directory. Raises NoHistoryError."""
         archive = subprocess.run(
-            ["git", "archive", self.commit, "gossipsa", "docs"], cwd=ROOT, capture_output=True, check=False
+            ["git", "archive", self.commit, *paths], cwd=ROOT, capture_output=True, check=False
         )
         if archive.returncode:
             raise NoHistoryError(f"{self.commit} is not in this copy of the history: git fetch --unshallow")
         subprocess.run(["tar", "-x"], cwd=directory, input=archive.stdout, check=True)
+
+    def _extract(self, directory: Path) -> None:
+        self.unpack(directory, "gossipsa")
         named = ("-s", directory, "-p", self.directory)
         subprocess.run([sys.executable, "-m", "compileall", "-q", *named, directory], check=True)
         program = directory / self.program.relative_to(self.directory)

@@ -1,6 +1,6 @@
 """Prints the public interface of the gossipsa in the working directory, as JSON.
 
-    python -P .../tests/releases/interface.py [--no-python-names]
+    python -P .../tests/releases/interface.py
 
 It runs as a process of its own, because two releases cannot be imported under one package name. The output
 maps each item, such as "flag gossipsa status --json", to its parameters if it is callable, or else to null.
@@ -43,7 +43,7 @@ def python_names() -> Iterator[Item]:
     present = [found.name for found in pkgutil.walk_packages(gossipsa.__path__, "gossipsa.")]
     moved = getattr(gossipsa, "compat", None)
     for path in present + (moved.old_paths() if moved else []):
-        if path.endswith("__main__"):
+        if "._" in path:
             continue
         module = importlib.import_module(path)
         yield f"module {path}", None
@@ -79,15 +79,20 @@ def _members(kind: type) -> Iterator[Item]:
                 if not name.startswith("_"):
                     value = getattr(kind, name, None)
                     yield name, _parameters(value) if inspect.isroutine(value) else None
+                    if hasattr(value, "former_signature"):
+                        yield f"{name} also", _listed(value.former_signature)
 
 
 def _parameters(value: object) -> Parameters | None:
     if not callable(value) or isinstance(value, enum.EnumType):
         return None
     try:
-        signature = inspect.signature(value)
+        return _listed(inspect.signature(value))
     except (TypeError, ValueError, NameError):
         return None
+
+
+def _listed(signature: inspect.Signature) -> Parameters:
     return [
         (name, each.kind.name, each.default is each.empty and each.kind not in _VARIADIC)
         for name, each in signature.parameters.items()
@@ -175,5 +180,4 @@ def admin_requests() -> Iterator[Item]:
 
 
 if __name__ == "__main__":
-    names = () if "--no-python-names" in sys.argv else python_names()
-    json.dump(dict([*names, *commands(), *admin_requests(), *settings()]), sys.stdout)
+    json.dump(dict([*python_names(), *commands(), *admin_requests(), *settings()]), sys.stdout)

@@ -6,6 +6,7 @@ The reference is generated from the code, so its tables are an inventory of what
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
 
@@ -35,9 +36,10 @@ def facts(page: str, *, by_section: bool) -> set[str]:
 
 
 @pytest.mark.parametrize("page", ["settings.md", "json.md", "events.md", "metrics.md"])
-def test_documented_names_and_types_are_kept(page: str) -> None:
+def test_documented_names_and_types_are_kept(page: str, tmp_path: Path) -> None:
+    LATEST.unpack(tmp_path, "docs/reference")
     by_section = page in ("settings.md", "json.md")
-    released = facts((LATEST.source() / "docs/reference" / page).read_text(), by_section=by_section)
+    released = facts((tmp_path / "docs/reference" / page).read_text(), by_section=by_section)
     assert len(released) > 50
     assert sorted(released - facts(render(page), by_section=by_section)) == []
 

@@ -10,18 +10,18 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import FIRST, RELEASES, ROOT, NoHistoryError, Release
+from tests.releases.earlier_release import FIRST, RELEASES, ROOT, Release
 
 Parameters = list[tuple[str, str, bool]]
 Interface = Mapping[str, Parameters | None]
 
+_REDEFINED = Path(__file__).with_name("redefined_in_0_2.txt")
 _POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 
 
-def interface_of(source: Path, *, with_python_names: bool = True) -> Interface:
+def interface_of(source: Path) -> Interface:
     script = [sys.executable, "-P", str(Path(__file__).with_name("interface.py"))]
-    options = [] if with_python_names else ["--no-python-names"]
-    return json.loads(subprocess.check_output([*script, *options], cwd=source))
+    return json.loads(subprocess.check_output(script, cwd=source))
 
 
 def breaks(released: Interface, current: Interface) -> Iterator[str]:
@@ -32,7 +32,7 @@ def breaks(released: Interface, current: Interface) -> Iterator[str]:
         found = item if item in current else item.replace("name ", "imported ", 1)
         if found not in current:
             yield f"{item} is gone"
-        elif parameters is not None and (now := current[found]) is not None:
+        elif parameters not in (None, current.get(f"{found} also")) and (now := current[found]) is not None:
             yield from (f"{item}: {change}" for change in _changes(parameters, now))
 
 
@@ -49,6 +49,11 @@ def _changes(released: Parameters, current: Parameters) -> Iterator[str]:
             yield f"parameter {name} needs a default"
 
 
+def _concerns(line: str, name: str) -> bool:
+    """True if a line of `breaks` is about this name, or about a member of it."""
+    return line.partition(" ")[2].startswith(tuple(f"gossipsa.{name}{end}" for end in " .:"))
+
+
 @pytest.fixture(scope="module")
 def current() -> Interface:
     return interface_of(ROOT)
@@ -56,13 +61,13 @@ def current() -> Interface:
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_released_interface_is_still_offered(release: Release, current: Interface) -> None:
-    """BEFORE has moved modules of FIRST. The Python names that it kept are compared as its own."""
-    try:
-        released = interface_of(release.source(), with_python_names=release is not FIRST)
-    except NoHistoryError as error:
-        pytest.skip(str(error))
+    released = interface_of(release.source())
     assert {"flag gossipsa status --json", "setting replication.replicas", "request drain"} <= set(released)
     found = list(breaks(released, current))
+    if release is FIRST:
+        listed = [line for line in _REDEFINED.read_text().splitlines() if line and not line.startswith("#")]
+        assert [name for name in listed if not any(_concerns(each, name) for each in found)] == []
+        found = [each for each in found if not any(_concerns(each, name) for name in listed)]
     assert not found, "\n".join(found)
 
 

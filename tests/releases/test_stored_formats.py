@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.backends.radius.session_file import read_state
 from gossipsa.cli.authority_key_file import is_sealed, read_authority_key, write_authority_key
+from gossipsa.cli.enrolment_keys import recorded_grants
 from gossipsa.cli.issued_identities import issued_under
 from gossipsa.daemon.state_files import (
     FORMAT_FILE,
@@ -21,6 +23,7 @@ from gossipsa.daemon.state_files import (
     newest_trust_list,
     read_called_owners,
     read_members,
+    read_pins,
     read_renewed,
     write_called_owners,
     write_drained,
@@ -37,12 +40,13 @@ from gossipsa.key_files import (
 )
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import decode_token
+from gossipsa.wire.enrolment_key import decode_enrolment_key
 from gossipsa.wire.identity import decode_request, make_request
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
-from tests.releases.earlier_release import BEFORE, NoHistoryError
+from tests.releases.earlier_release import BEFORE, LATEST
 
 RECORDED = Path(__file__).parents[1] / "vectors" / "format_1"
 RECORDED_BEFORE = RECORDED.with_name("stored_before")
@@ -128,16 +132,31 @@ def _copy_recording(directory: Path) -> None:
 
 
 def _record_with_release_before(directory: Path) -> None:
-    try:
-        source = BEFORE.source()
-    except NoHistoryError as error:
-        pytest.skip(str(error))
+    source = BEFORE.source()
     directory.mkdir()
     subprocess.run([sys.executable, "-P", RECORDED_BEFORE / "record.py", directory], cwd=source, check=True)
 
 
-@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before])
-def test_files_that_only_the_release_before_wrote_open(store: Callable[[Path], None], tmp_path: Path) -> None:
+def _record_with_latest_release(directory: Path) -> None:
+    directory.mkdir()
+    for script in (RECORDED_BEFORE / "record.py", Path(__file__).with_name("store_latest.py")):
+        subprocess.run([sys.executable, "-P", script, directory], cwd=LATEST.source(), check=True)
+
+
+def test_enrolment_keys_pins_and_radius_sessions_of_the_latest_release_open(tmp_path: Path) -> None:
+    stored = tmp_path / "stored"
+    _record_with_latest_release(stored)
+    key = decode_enrolment_key(from_text(TextKind.ENROLMENT_KEY, (stored / "enrolment.key").read_text()))
+    assert recorded_grants(stored / "trust", read_trust_list(stored / "trust")) == [key.grant]
+    assert read_pins(stored / "state") == (ip_address("192.0.2.1"),)
+    radius = read_state(stored / "state")
+    (saved,), (request,) = radius.sessions, radius.requests
+    assert (saved.inherited.bytes_in, saved.counted.bytes_in, saved.sas[0].mark) == (1, 2, (3, 4))
+    assert (request.status.name, request.session.timeout_s) == ("STOP", 60)
+
+
+@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before, _record_with_latest_release])
+def test_files_introduced_by_the_second_release_open(store: Callable[[Path], None], tmp_path: Path) -> None:
     stored = tmp_path / "stored"
     store(stored)
     (stored / "private.key").chmod(0o600)

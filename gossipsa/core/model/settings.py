@@ -75,7 +75,7 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     _cookie_confirms_redirect: ClassVar[bool] = False
-    """Not a setting. True for drivers of version 0.1.0, where a response needed no NAT detection payloads."""
+    """Not a setting: see `_cookie_only`."""
 
     ike_probe_interval_ns: int = 60 * _MS
     """The time between liveness probes to the IKE daemon of a suspected gateway; 50 ms to 10 s. Keep it well
