@@ -56,6 +56,10 @@ class OwnClients(FailoverComponent):
         """
         context = self._contexts.ours(client)
         if context is None:
+            if state.is_bare and (rival := self._rival_for_found(client)) is not None:
+                self._store.drop(client, rival.epoch)
+                self._conflicts.meet(self._connected(client, state, home, now_ns), rival, now_ns=now_ns)
+                return
             if client in self._store or self._contexts.is_leaving(client):
                 # The SAs belong to an uncommitted takeover, or to a former client that is being removed.
                 return
@@ -167,7 +171,22 @@ class OwnClients(FailoverComponent):
                 CloseWindow(client=update.client, state=context.record.state, counters=update.counters)
             )
 
-    def _connected(self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int) -> None:
+    def _rival_for_found(self, client: ClientId) -> Rival | None:
+        """Return the live owner of a client whose session the previous instance has left in the IKE daemon.
+
+        That instance may have taken the client over without being able to say so. Only the client's traffic
+        can show which session it uses.
+        """
+        kept = self._store.peek(client)
+        if kept is None or kept.owner == self._me.gateway or not self._peers.is_live(kept.owner):
+            return None
+        if self._contexts.being_taken(client) is not None or self._contexts.is_leaving(client):
+            return None
+        return Rival(kept.owner, kept.epoch, is_same=True)
+
+    def _connected(
+        self, client: ClientId, state: ClientState, home: GatewayName | None, now_ns: int
+    ) -> ClientContext:
         context = self._contexts.create(client, state, home=home)
         if not state.is_bare:
             # A client without known CHILD_SAs may predate this instance, and need not have sent anything.
@@ -177,6 +196,7 @@ class OwnClients(FailoverComponent):
         # Add the route before the client's former connection, which has the same address, is removed.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))
+        return context
 
     def _unblock(self, context: ClientContext) -> None:
         """Lift the outbound block, if there is one, once the keys without a lane are replaced or deleted."""

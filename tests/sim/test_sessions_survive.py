@@ -1,4 +1,4 @@
-"""One fault that meets one kind of client, or one client action, leaves the session intact."""
+"""Small schedules in which a fault meets a kind of client or its action, and the session must survive."""
 
 from __future__ import annotations
 
@@ -38,4 +38,9 @@ def test_child_sa_that_the_client_closes_after_the_new_owners_rekey_stays_closed
 
 def test_takeover_of_a_client_that_has_responded_is_finished_when_the_owner_returns() -> None:
     trace = served("g5 c5; 0 pause g4 +781; 0 quirk c4 no-cookie", 5023)
+    assert trace.counts["moved"] == 1
+
+
+def test_restarted_new_owner_keeps_a_client_of_which_it_has_the_former_owners_copy() -> None:
+    trace = served("g2 c1; 0 suspend g1 +2500; 2200 kill g2 +1500; 2600 roam c1")
     assert trace.counts["moved"] == 1
