@@ -77,7 +77,8 @@ class InputRouter:
                 parts.coordinator.forwarding_started(client, epoch)
             case inputs.ClientActivated(client=client, epoch=epoch):
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
-                parts.reclaim.activated(client, now_ns=now_ns)
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.used_message_ids.skipped(ours, is_applied=True, now_ns=now_ns)
                 self._imported_from_record(client, now_ns)
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
@@ -111,7 +112,9 @@ class InputRouter:
                 if event.counters:
                     # mark: counters-kept-after-failed-install
                     parts.store.received_here(client, event.counters)
-                parts.reclaim.activated(client, now_ns=now_ns)
+                if (ours := parts.cases.ours(client)) is not None:
+                    # An IKE daemon that is down gets its message IDs from the record when it is back.
+                    parts.used_message_ids.skipped(ours, is_applied=not self._has_ike_daemon, now_ns=now_ns)
                 ours = parts.cases.ours(client) if self._has_ike_daemon else None
                 if ours is not None and (ours.state is State.ACTIVATING or ours.installed.passive):
                     parts.activation_retries.failed(ours, now_ns=now_ns)
@@ -191,7 +194,7 @@ class InputRouter:
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
         for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):
             assert answered.attempt.redirect is not None
-            parts.used_message_ids.catch_up(answered, answered.attempt.redirect, now_ns=now_ns)
+            parts.used_message_ids.taken_over(answered, answered.attempt.redirect, now_ns=now_ns)
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):

@@ -208,7 +208,6 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
     for spis in addresses.paths.take_callable():
         p.takeovers.call_now(spis, now_ns=now_ns)
         if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
-            p.reclaim.call_now(ours, now_ns=now_ns)
             p.used_message_ids.send(ours, now_ns)
     for address in addresses.take_came():
         # mark: address-arrival-starts-takeovers

@@ -9,6 +9,7 @@ from random import Random
 
 from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.stray_clients import StrayClients
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
@@ -29,8 +30,8 @@ from gossipsa.ipsec.traffic_selector import (
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.client_states import make_child
 from tests.core.failover.test_expected_requests import EXPECTED, Taker, request
-from tests.core.failover.test_lost_requests import SPOKE_NS, Restart
 from tests.core.failover.test_stray_clients import Keeper
+from tests.core.failover.test_used_message_ids import SPOKE_NS, Session
 from tests.fuzz.target import Target, name_of
 from tests.vectors.strongswan_capture import captured_packets
 from tests.vectors.strongswan_keys import children, ike_keys
@@ -89,7 +90,7 @@ def targets() -> Iterator[Target]:
 
 def _messages_of_clients() -> Iterator[Target]:
     """Requests that their IKE daemon does not wait for, and answers to it."""
-    taker, keeper, restart = Taker(), Keeper(), Restart()
+    taker, keeper, restart = Taker(), Keeper(), Session(known=0)
 
     def hear_at_taker(data: bytes) -> None:
         taker.windows.has(taker.case)
@@ -105,8 +106,9 @@ def _messages_of_clients() -> Iterator[Target]:
         keeper.outbox.messages.clear()
 
     def hear_after_restart(data: bytes) -> None:
-        restart.windows.restoring(restart.owner.case, restart.state.ike_sa)
-        restart.windows.hear(restart.owner.case, peek_header(data), data, now_ns=SPOKE_NS)
+        restart.case.ike_window = None
+        restart.sync.restoring(restart.case, restart.state.ike_sa)
+        restart.receive(data)
 
     for name, run, ike_sa, is_response, hears in (
         (
@@ -117,7 +119,7 @@ def _messages_of_clients() -> Iterator[Target]:
             (MessageIdSync.hear, MessageIdSync.hear_from),
         ),
         ("ike-astray", hear_at_keeper, keeper.state.ike_sa, False, (StrayClients.hear,)),
-        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (MessageIdSync.hear,)),
+        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (UsedMessageIds.ike_received,)),
     ):
         yield Target(
             name=name,

@@ -382,10 +382,10 @@ class Adoption(FailoverComponent):
         adopted = msgspec.structs.replace(record, epoch=epoch, sequence=1)
         context = self._contexts.own(adopted, former=self._holders(record))
         ike_sa = record.state.ike_sa
-        context.installed.adopt(ike_sa, now_ns)
+        context.installed.found_ns = now_ns
         if record.last_redirect is not None and record.last_redirect.spis == ike_sa.spis:
             # mark: lost-answer-recovered
-            context.installed.doubt_last_answer(ike_sa)
+            context.watch_message_ids().uncached = ike_sa.message_id_responder - 1
         self._outbox.report("client-adopted", client=record.client)
         self._outbox.do(route_of(context.record))
         if record.epoch.counter:
@@ -395,6 +395,8 @@ class Adoption(FailoverComponent):
             # redirect the client away from that gateway.
             # mark: returned-client-not-redirected
             self._replicator.note_untaken(record.client, None)
+            # Its message IDs are not those of our IKE daemon either.
+            context.watch_message_ids().passed = 0
         if record.is_brought or any(
             key.creator.gateway != self._me.gateway or key.ceiling > CREATOR_CEILING for key in record.keys
         ):

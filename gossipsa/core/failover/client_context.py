@@ -6,7 +6,7 @@ A `ClientContext` is divided into regions, each a class that answers one questio
                                        gateway is the owner, `handover` during a move. `whereabouts`,
                                        `open_call`, `ended_call` and `claims` track competing gateways.
     What is installed locally?         `installed`
-    Which IKE requests are expected?   `ike_window` and `behind`
+    Which IKE requests are expected?   `ike_window`
 
 Any component may read the fields, but only a region's own methods assign them
 (tests/core/failover/test_writers.py checks this). The state of a takeover, a move or an ownership is reset
@@ -29,7 +29,7 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
-from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, SaCounters
+from gossipsa.ipsec.security_association import MESSAGE_ID_MAX, ClientState, IkeSa, IkeSpis, SaCounters
 
 # Who owns the client?
 
@@ -252,10 +252,8 @@ class ClientHandover(msgspec.Struct, eq=False):
     """The epoch that the offer named."""
     began_ns: int = 0
     reserved: Redirect | None = None
-    """A redirect for the message IDs that are reserved for the target. If the client stays here, it must be
-    sent these IDs to catch up with the IKE daemon."""
     is_reserved: bool = False
-    """True once the local IKE daemon has skipped the reserved message IDs."""
+    """Unused, like `reserved` and `unsent`: parameters of the released constructor."""
     serves: bool = False
     """True once the target reports that it serves the client. This can precede its ownership announcement,
     which waits until the target's replicas have copies."""
@@ -271,7 +269,6 @@ class ClientHandover(msgspec.Struct, eq=False):
     redirect: Redirect | None = None
     sendings: int = 0
     unsent: tuple[bytes, ...] | None = None
-    """Requests that are held back until the IKE daemon has skipped their message IDs. None if it has."""
 
     @property
     def other(self) -> GatewayInstance:
@@ -285,16 +282,6 @@ class ClientHandover(msgspec.Struct, eq=False):
 
     def begin(self, now_ns: int) -> None:
         self.began_ns = now_ns
-
-    def reserve(self, reserved: Redirect | None, *, is_applied: bool) -> None:
-        """Leave message IDs to the target. `is_applied`: the IKE daemon skips them already."""
-        self.reserved, self.is_reserved = reserved, is_applied
-
-    def reservation_applied(self) -> None:
-        self.is_reserved = True
-
-    def drop_reservation(self) -> None:
-        self.reserved = None
 
     def offer(self, epoch: Epoch) -> None:
         self.epoch = epoch
@@ -315,14 +302,6 @@ class ClientHandover(msgspec.Struct, eq=False):
 
     def reclaim_with(self, redirect: Redirect | None) -> None:
         self.redirect = redirect
-
-    def queue_sending(self, requests: tuple[bytes, ...]) -> None:
-        self.unsent = requests
-        self.sendings += 1
-
-    def take_unsent(self) -> tuple[bytes, ...]:
-        unsent, self.unsent = self.unsent, None
-        return unsent or ()
 
 
 class Contest(msgspec.Struct, frozen=True):
@@ -477,10 +456,8 @@ class Installed(msgspec.Struct, gc=False):
     found_ns: int | None = None
     """When the client was adopted from the previous instance. None if it was not."""
     found_expecting: SentRequest | None = None
-    """The request that the IKE daemon expected at adoption, if the client had been taken over. The client may
-    never have received the response to the request before it."""
     found_asking: SentRequest | None = None
-    """The IKE daemon's next request according to the adopted record, until the IKE daemon reports another."""
+    """Unused, like `found_expecting`: parameters of the released constructor."""
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
     unusable: frozenset[int] = frozenset()
@@ -530,18 +507,6 @@ class Installed(msgspec.Struct, gc=False):
         self.provisional = None
         self.is_late = self.lost_by_ike_daemon = False
 
-    def adopt(self, ike_sa: IkeSa, now_ns: int) -> None:
-        """Record that the client was recovered from the previous instance, with this IKE_SA in its record."""
-        self.found_ns = now_ns
-        self.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
-
-    def doubt_last_answer(self, ike_sa: IkeSa) -> None:
-        """Record that the client may have missed the response to its last request on this IKE_SA."""
-        self.found_expecting = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_responder)
-
-    def ike_daemon_moved_on(self) -> None:
-        self.found_asking = None
-
     def lose(self) -> None:
         self.is_lost = True
 
@@ -565,7 +530,7 @@ class Installed(msgspec.Struct, gc=False):
         del self.raising[outbound_spi]
 
     def end_ownership(self) -> None:
-        self.found_ns = self.found_expecting = self.found_asking = self.raising = None
+        self.found_ns = self.raising = None
         self.is_lost, self.unusable = False, frozenset()
         self.activated()
 
@@ -599,93 +564,64 @@ class Installed(msgspec.Struct, gc=False):
 # Which IKE requests are expected?
 
 
-class IkeWindow(msgspec.Struct, gc=False):
-    """Tracks the message IDs of a client that may be out of step with the IKE daemon (message_id_sync.py)."""
+class MessageIds(msgspec.Struct, gc=False):
+    """Where the client and the IKE daemon stand on an IKE_SA that has had more than one writer."""
 
-    ike_sa: IkeSpis
-    first_asked: int | None = None
-    """The message ID of the IKE daemon's first request after a restart, until the client answers it."""
-    left_out: int | None = None
-    """The first message ID below `first_asked` that the previous instance may have skipped."""
-    is_found: bool = False
-    """True if gossipsa restarted and adopted the client without a record, so that it is unknown which
-    requests the client has missed."""
-    made_up_ns: int | None = None
-    """When an adopted client was sent the requests it may have missed. None once it answers."""
-    answered: int = 0
-    """The client has answered all of the IKE daemon's requests below this message ID."""
-    expected: int | None = None
-    """The message ID that the IKE daemon expects by the record. None once it has accepted a request."""
+    spis: IkeSpis
+
+    # The gateway's requests (used_message_ids.py).
+    reported: int
+    """The ID after the IKE daemon's last request or skip."""
+    passed: int
+    """The IKE daemon ignores responses below this ID, so gossipsa may use those IDs."""
+    position: int
+    """The ID that the client expects: an estimate, or a lower bound if `is_certain`."""
+    is_certain: bool = False
+    wanted: int = 0
+    """The IKE daemon is to skip all IDs below this one."""
+    skipping: int | None = None
+    """The ID that the IKE daemon was given, until it has answered."""
+    redirect: Redirect | None = None
+    """The exchange whose requests fill the gap."""
+    is_reclaim: bool = False
+    """True if the client may be at another gateway, until it confirms `redirect`."""
+    since_ns: int = 0
+    """When the client last answered, or the wait for its response began."""
+    rounds: int = 0
+    has_leapt: bool = False
+
+    # The client's requests (message_id_sync.py).
+    uncached: int | None = None
+    """The request that the IKE daemon counts as answered, although it has no response to repeat."""
     ignored: int | None = None
-    """The message ID of the client's last request that the IKE daemon ignored, until it is accepted."""
-    told_ns: int = 0
+    """The last request that the IKE daemon ignored, until it is accepted."""
+    quiet_ns: int = 0
     """The time by which the IKE daemon will have reported any request that it is sending now."""
 
-    def taken_below(self, message_id: int) -> bool:
-        """Record that the IKE daemon now expects `message_id`.
-
-        Returns:
-            True if it has just accepted the request that it had ignored.
-        """
-        if message_id == self.expected:
-            return False
-        self.expected = None
-        if self.ignored is None or self.ignored >= message_id:
-            return False
-        self.ignored = None
-        return True
+    @property
+    def end(self) -> int:
+        """The ID that the client has to reach."""
+        return max(self.reported, self.wanted)
 
     @property
-    def first_unanswered(self) -> int:
-        """The lowest message ID whose response would tell something new."""
-        return self.answered if self.first_asked is None else min(self.first_asked, self.answered)
+    def is_in_sync(self) -> bool:
+        return self.position == self.end and self.wanted <= self.passed
 
-    def await_answer_to(self, message_id: int | None) -> None:
-        self.first_asked = message_id
+    @property
+    def has_gap(self) -> bool:
+        """True if the client may expect an ID that the IKE daemon will never send."""
+        return self.position < max(self.passed, self.wanted)
 
-    def doubt_skipped(self, message_ids: range) -> None:
-        """Record that the previous instance may have skipped these message IDs without sending them."""
-        self.left_out, self.first_asked = message_ids.start, message_ids.stop
+    def want(self, message_id: int) -> None:
+        self.wanted = min(max(self.wanted, message_id), MESSAGE_ID_MAX)
 
-    def stop_doubting(self) -> None:
-        self.first_asked = self.left_out = None
-
-    def note_answer(self, message_id: int) -> None:
-        self.answered, self.made_up_ns = message_id + 1, None
-
-    def note_resent(self, at_ns: int | None) -> None:
-        self.made_up_ns = at_ns
-
-    def note_ignored(self, message_id: int) -> None:
-        self.ignored = message_id
-
-    def await_ike_daemon(self, *, until_ns: int) -> None:
-        self.told_ns = until_ns
-
-
-class OutstandingRequests(msgspec.Struct, eq=False):
-    """Requests from gossipsa itself that the client has not processed yet (used_message_ids.py)."""
-
-    redirect: Redirect
-    was_called: bool
-    """False if no other gateway can have redirected the client."""
-    sendings: int = 0
-    told_ns: int = 0
-    """The time by which the IKE daemon will have skipped the used message IDs. Nothing is sent earlier."""
-    is_untold: bool = False
-    """True if the IKE daemon may not have skipped them, because the previous instance died at that moment."""
-
-    def count_sending(self) -> None:
-        self.sendings += 1
-
-    def restart_sendings(self) -> None:
-        self.sendings = 0
-
-    def ike_daemon_checked(self) -> None:
-        self.is_untold = False
-
-    def pause(self, *, until_ns: int) -> None:
-        self.told_ns = until_ns
+    def follow(self, reported: int) -> None:
+        """Take over the IKE daemon's ID. A new one means that it may await the response to the one before."""
+        if reported != self.reported:
+            last = max(0, reported - 1)
+            if not self.is_certain:
+                self.position = min(self.position, last) if self.has_gap else last
+            self.reported, self.passed = reported, min(max(self.passed, last), reported)
 
 
 class ClientContext(msgspec.Struct, eq=False, gc=False):
@@ -714,9 +650,10 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     installed: Installed = msgspec.field(default_factory=Installed)
 
-    ike_window: IkeWindow | None = None
+    ike_window: MessageIds | None = None
     """None unless the message IDs of the client and the IKE daemon may be out of step."""
-    behind: OutstandingRequests | None = None
+    behind: object = None
+    """Unused: a parameter of the released constructor."""
 
     @property
     def attempt(self) -> Attempt:
@@ -758,16 +695,31 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         self.whereabouts.note_source(source, recorded=self.ike_sa.remote)
 
     @property
-    def window(self) -> IkeWindow | None:
+    def window(self) -> MessageIds | None:
         """`ike_window`, or None if that belongs to an earlier IKE_SA."""
         window = self.ike_window
-        return window if window is not None and window.ike_sa == self.ike_sa.spis else None
+        return window if window is not None and window.spis == self.ike_sa.spis else None
 
     @property
     def is_asked(self) -> bool:
         """True if the IKE daemon is known to be waiting for a response from the client."""
         window = self.window
-        return window is not None and self.ike_sa.message_id_initiator > window.answered
+        return window is not None and self.ike_sa.message_id_initiator > max(window.position, window.passed)
+
+    @property
+    def is_skipping(self) -> bool:
+        """True until the IKE daemon has skipped the message IDs that gossipsa needs."""
+        window = self.window
+        return window is not None and window.passed < window.wanted
+
+    def watch_message_ids(self) -> MessageIds:
+        """Return `window`. A new one assumes that the client is in sync."""
+        if (window := self.window) is None:
+            known = self.ike_sa.message_id_initiator
+            window = self.ike_window = MessageIds(
+                self.ike_sa.spis, reported=known, passed=max(0, known - 1), position=known
+            )
+        return window
 
     @property
     def has_question(self) -> bool:
@@ -803,7 +755,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     def end_ownership(self) -> None:
         """Discard the ownership state, which is kept across consecutive epochs of this gateway."""
-        self.in_ownership = self.ike_window = self.behind = None
+        self.in_ownership = self.ike_window = None
         self.whereabouts = OwnershipEvidence()
         self.installed.end_ownership()
 
@@ -845,13 +797,3 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     def take_twin(self) -> ClientRecord | None:
         twin, self.twin = self.twin, None
         return twin
-
-    def track_window(self, window: IkeWindow) -> None:
-        self.ike_window = window
-
-    def track_outstanding(self, requests: OutstandingRequests) -> None:
-        self.behind = requests
-
-    def take_outstanding(self) -> OutstandingRequests | None:
-        requests, self.behind = self.behind, None
-        return requests

@@ -41,9 +41,9 @@ class Due(IntEnum):
     CALL_BACK = auto()
     """reclaim.py: reclaim a client that has been silent since another gateway gave it up."""
     UNTAKEN = auto()
-    """used_message_ids.py: retransmit gossipsa's requests that the client has not processed."""
+    """used_message_ids.py: run the next round of the repair."""
     UNANSWERED = auto()
-    """message_id_sync.py: send a silent client the IKE daemon's requests that it may have missed."""
+    """Unused: a released name."""
     IGNORED = auto()
     """message_id_sync.py: make the IKE daemon accept a request of the client that it ignores."""
     CEILING = auto()

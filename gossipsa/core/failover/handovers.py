@@ -160,16 +160,13 @@ class Handovers(FailoverComponent):
         handover = context.handover
         handover.begin(now_ns)
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
-            known = context.ike_sa.message_id_initiator
-            reserved = self._used_message_ids.reserve(context)
-            # If IDs reserved for an earlier offer are still unused, the IKE daemon needs no update.
-            handover.reserve(reserved, is_applied=context.ike_sa.message_id_initiator == known)
+            self._used_message_ids.reserve(context)
         self._offer(context, now_ns)
 
     def _offer(self, context: ClientContext, now_ns: int) -> None:
         handover, record = context.handover, context.record
-        if handover.reserved is not None and not (
-            handover.is_reserved and handover.target in context.owned.acknowledged_by()
+        if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL and (
+            context.is_skipping or handover.target not in context.owned.acknowledged_by()
         ):
             # The target does not know yet which message IDs are reserved for it.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)

@@ -280,7 +280,8 @@ def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...]
         return (known, known + 1) if is_living else None
     # The owner has reserved these IDs for a switchover, or the client has missed the owner's redirect.
     untaken = range(first.message_id, min(known, first.message_id + _UNTAKEN_MAX))
-    return tuple(untaken) if is_living else (*untaken, known, known + 1)
+    # A single ID is no reservation, but a request that the client may have answered after all.
+    return tuple(untaken) if is_living and len(untaken) > 1 else (*untaken, known, known + 1)
 
 
 class Removals(FailoverComponent):

@@ -3,7 +3,7 @@
 A switchover's target that gives up or stops responding may have moved the client without receiving its
 answer. The owner therefore redirects the client to itself. When the client answers, the owner continues above
 the target's epoch, and above the target's sequence numbers, which may have advanced the client's replay
-window. Before the redirect is sent, our IKE daemon skips its message IDs (used_message_ids.py). If the target
+window. The repair of message IDs sends the redirect and finds its ID (used_message_ids.py). If the target
 does serve the client and is only cut off from us, the usual conflict rules apply (conflict.py).
 
 The same can happen when a standby wrongly declares us dead. As soon as it learns that we are alive, it
@@ -25,7 +25,7 @@ from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import Event, State
-from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.failover.used_message_ids import RESERVED, UsedMessageIds
 from gossipsa.core.model.failover_messages import (
     AcknowledgeOwnership,
     CloseWindows,
@@ -35,8 +35,8 @@ from gossipsa.core.model.failover_messages import (
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 
-_OUTSTANDING_MAX = 8
-"""A client with this many outstanding requests is reclaimed with those, without new message IDs."""
+_AFTER_FOREIGN_REDIRECT = 5
+"""Message IDs to try at first if another gateway may have used some: for its redirect, and for a rekey."""
 _ACTIVATION_NS = 50_000_000
 """Delay before checking again whether a client that has just answered us is being served."""
 
@@ -262,77 +262,38 @@ class Reclaim(FailoverComponent):
                 gateway=handover.target.gateway,
                 detail=context.cause.value,
             )
-        # mark: reclaim-after-ike-rekey
-        if handover.reserved is not None and handover.reserved.spis != state.ike_sa.spis:
-            # The IKE_SA has been rekeyed, and no message IDs are reserved on the new one.
-            handover.drop_reservation()
         # mark: old-ike-sa-message-id-ignored
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway's message ID may refer to the previous IKE_SA.
             handover.note_next_message_id(0)
-        message_ids = _expected_by(context, now_ns)
-        end = max(message_ids) + 2
-        earlier = handover.reserved or self._used_message_ids.resume(context)
-        if earlier is not None:
-            # Our IKE daemon has skipped the earlier redirect's IDs, but the client may still expect them.
-            left = [each for each in earlier.message_ids_left() if each >= handover.next_message_id]
-            if len(left) >= _OUTSTANDING_MAX:
-                message_ids, end = left, earlier.end_message_id
-            else:
-                # The client cannot have accepted any request that our IKE daemon sent above those IDs.
-                # mark: reclaim-covers-outstanding-requests
-                asked = range(earlier.end_message_id, state.ike_sa.message_id_initiator) if left else ()
-                message_ids = tuple(dict.fromkeys((*left, *asked, *message_ids)))
-        handover.reclaim_with(
-            self._used_message_ids.stay_here(context, message_ids, earlier, was_called=handover.is_called)
-        )
-        if handover.redirect is None:
-            self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
-            return
-        # Skip all IDs that may be tried now, so that our IKE daemon does not use one of them meanwhile.
-        handover.redirect.lead_to(end)
         self._send_redirect(context, now_ns)
 
     def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
-        handover = context.handover
-        assert handover.redirect is not None
-        # mark: reclaim-follows-client
-        handover.redirect.remote = context.remote
-        sending = handover.redirect.next_sending()
-        if sending is None or (
-            handover.rival is not None and handover.sendings >= self._sendings_max(handover)
+        """Have the redirect sent, and count the rounds until the client is considered silent."""
+        handover, waits_ns = context.handover, self._settings.redirect_retransmit_ns
+        if (
+            handover.sendings >= len(waits_ns)
+            or (handover.rival is not None and handover.sendings >= self._sendings_max(handover))
+            or (handover.sendings and (handover.redirect is None or handover.redirect.refusal is not None))
         ):
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
-        requests, wait_ns = sending
-        handover.queue_sending(requests)
-        # If the IKE daemon must skip IDs first, `activated` sends the requests.
-        if not self._used_message_ids.skip(context, handover.redirect):
-            self._send_unsent(context, until_ns=now_ns + wait_ns)
+        # Start again if the IKE_SA was rekeyed, or another gateway has used all the skipped IDs.
+        if not handover.sendings or context.window is None or not context.window.is_reclaim:
+            # mark: reclaim-started
+            handover.redirect = self._used_message_ids.reclaim(
+                context,
+                first=0 if handover.sendings else handover.next_message_id,
+                count=_AFTER_FOREIGN_REDIRECT if handover.is_called else RESERVED,
+                was_called=handover.is_called,
+                now_ns=now_ns,
+            )
+        self._contexts.wait(context, until_ns=now_ns + waits_ns[handover.sendings])
+        handover.sendings += 1
 
     def _sendings_max(self, handover: ClientHandover) -> int:
         """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
-
-    def _send_unsent(self, context: ClientContext, *, until_ns: int) -> None:
-        handover = context.handover
-        assert handover.redirect is not None
-        for effect in handover.redirect.as_effects(handover.take_unsent()):
-            self._outbox.do(effect)
-        self._contexts.wait(context, until_ns=until_ns)
-
-    def activated(self, client: ClientId, *, now_ns: int) -> None:
-        """Send the waiting requests, now that our IKE daemon has skipped their IDs or failed to."""
-        context = self._contexts.ours(client)
-        if context is not None and context.in_move is not None:
-            context.handover.reservation_applied()
-            if context.handover.unsent is not None:
-                self._send_unsent(context, until_ns=now_ns + self._settings.redirect_retransmit_ns[0])
-
-    def call_now(self, case: ClientContext, *, now_ns: int) -> None:
-        """Send the reclaim immediately, because the path to the client has just opened."""
-        if case.state is State.RECALLING and case.handover.unsent is None:
-            self._send_redirect(case, now_ns)
 
     def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
         """Check whether an IKE message is the client's answer to a reclaim."""
@@ -370,9 +331,9 @@ class Reclaim(FailoverComponent):
                 if handover.is_called or was_left_to_us or (rival is not None and rival.connection is None):
                     # Another gateway may have sent under these keys. This answer ends all reclaims.
                     self._ceilings.go_above_target(context, now_ns=now_ns)
-            self._used_message_ids.catch_up(context, redirect, is_told=handover.unsent is None, now_ns=now_ns)
-        elif handover.reserved is not None:
-            self._used_message_ids.catch_up(context, handover.reserved, was_called=False, now_ns=now_ns)
+        elif context.is_ours:
+            # Fill the message IDs that were reserved for the target.
+            self._used_message_ids.begin_again(context, now_ns=now_ns)
         self._outbox.report("client-kept", client=context.client, detail=cause.value)
         if rival is not None and (redirect is None or (is_heard and is_there)):
             # The client has not shown yet which gateway it uses.
@@ -383,16 +344,3 @@ class Reclaim(FailoverComponent):
         self._ceilings.go_above_target(case, now_ns=now_ns)
         # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
-
-
-def _expected_by(context: ClientContext, now_ns: int) -> Sequence[int]:
-    """The message IDs that the client may expect, the most likely first."""
-    handover = context.handover
-    first = max(handover.next_message_id, context.ike_sa.message_id_initiator)
-    if not handover.is_called or handover.reserved is not None:
-        # No other gateway had a reason to use a higher message ID on this IKE_SA.
-        return (first,)
-    if context.whereabouts.is_heard_since(now_ns - FRESH_NS):
-        return (first, first + 1, first + 2, first + 3)
-    # The target may have used more IDs than it got answers to: at least one, if it has the client.
-    return (first + 1, first + 2, first, first + 3)

@@ -210,7 +210,6 @@ class Redirect:
             if again._is_told and again._message_ids[0] >= min(self._message_ids):
                 self._is_told = True
                 self._message_ids = (again._message_ids[0], again._message_ids[0] + 1)
-        self._end = 0
         self._sendings = 0
         self.answered_message_id: int | None = None
         """Message ID of the request with which the client confirmed the redirect."""
@@ -232,7 +231,7 @@ class Redirect:
         if turn >= 0:
             tried = [each for each in self._message_ids if (each - likeliest - turn) % 2] or tried
         self._sendings += 1
-        return tuple(map(self._request, tried)), waits_ns[self._sendings - 1]
+        return tuple(map(self.request, tried)), waits_ns[self._sendings - 1]
 
     def way_tests(self) -> tuple[bytes, ...] | None:
         """The path probes to send instead of requests; None if responses are known to arrive here."""
@@ -247,7 +246,7 @@ class Redirect:
     def for_further_address(self) -> tuple[bytes, ...]:
         """The request to send at once to a new endpoint of the client: the most likely ID
         only."""
-        return (self._request(self._message_ids[0]),) if self._paths is None else ()
+        return (self.request(self._message_ids[0]),) if self._paths is None else ()
 
     @property
     def answered(self) -> SentRequest | None:
@@ -263,23 +262,12 @@ class Redirect:
 
     @property
     def end_message_id(self) -> int:
-        """The first message ID above all that this exchange has used, or reserved with `lead_to`."""
-        return max(self._end, max(self._requests, default=-1) + 1)
-
-    def lead_to(self, message_id: int) -> None:
-        """Reserve all IDs below `message_id` for this exchange, which must bring the client up to that ID."""
-        self._end = message_id
+        """The first message ID above all that this exchange has used."""
+        return max(self._requests, default=-1) + 1
 
     def message_ids_left(self) -> range:
         """The message IDs that the client may not have accepted yet, in ascending order."""
         return range(max(self.next_message_id, self._first), self.end_message_id)
-
-    def requests_left(self) -> tuple[bytes, ...]:
-        """The requests that the client may not have accepted yet, in the order in which it expects them."""
-        left = self.message_ids_left()
-        # mark: lost-requests-offered
-        lost = [each for each in self._lost if each >= self.next_message_id] if left else []
-        return tuple(map(self._request, (*lost, *left)))
 
     def as_effects(self, requests: Iterable[bytes]) -> Iterator[SendIke]:
         """Wrap requests in effects that send them to the client."""
@@ -329,7 +317,7 @@ class Redirect:
         self._is_told = True
         self._message_ids = (message_id,)
 
-    def _request(self, message_id: int) -> bytes:
+    def request(self, message_id: int) -> bytes:
         """The request with this message ID, byte-identical (RFC 7296 section 2.1) unless the client moves."""
         requests = self._requests.setdefault(message_id, {})
         # A request that an earlier exchange has sent keeps its form.
@@ -350,6 +338,7 @@ class Redirect:
                     cookie2(self._cookie),
                 ),
             )
+            # The IV must not depend on the message ID, which other gateways and instances may use too.
             iv = self._entropy(self._keys.suite.iv_bytes)
             requests[nat] = seal_message(message, self._keys, iv=iv)
         return requests[nat]

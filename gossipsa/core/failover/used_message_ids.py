@@ -1,169 +1,103 @@
-"""Keeps our IKE daemon from reusing the message IDs of requests that gossipsa itself sent to a client.
+"""Brings a client to the message ID of the IKE daemon's next request, wherever the client is.
 
-A redirected client accepts the request that it expects, and then the next one if that was also sent. Only its
-responses show which it accepted, and it ignores new requests with those IDs. The IKE daemon must also never
-receive a response with the ID of its own next request, because charon then deletes the IKE_SA. So the IKE
-daemon skips all IDs that gossipsa has used, and gossipsa keeps sending the outstanding requests until the
-client has caught up.
+A client accepts requests only in the order of their message IDs (RFC 7296 section 2.2). Redirects, other
+gateways and a dead IKE daemon leave it behind or ahead. One repair covers all causes, without knowing them:
 
-A client may sleep for a long time, during which its owner may die or restart. The record therefore stores the
-first outstanding message ID.
+    fill    While the client has not answered the last used ID, send it requests with the IDs that the IKE
+            daemon has passed. It accepts the one that it expects, then the next, until it has caught up.
+    leap    A client that keeps sending to us, but answers nothing, is ahead. Make the IKE daemon skip IDs,
+            so that the client is behind.
+
+The requests are redirects to this gateway. Empty ones would let a stale owner use up the real owner's IDs
+without taking the client. So a reclaim only has to skip some IDs. A switchover skips two for its target.
+
+gossipsa uses an ID only after the IKE daemon has confirmed or reported a higher one, because charon deletes
+the IKE_SA on a response with the ID of its own request. docs/internals/failover.md has the other reasons.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
-from gossipsa.core.failover.client_context import ClientContext, IkeWindow, OutstandingRequests
+from gossipsa.core.failover.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.conflict import RECENT_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect
-from gossipsa.core.model.effects import ActivateClient
+from gossipsa.core.failover.states import AT_TARGET, State
+from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyUnknownChildren
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.errors import CallerError
+from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.registry import PayloadType
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ipsec.security_association import MESSAGE_ID_MAX
 
 RESERVED = 2
 """Message IDs reserved for a switchover's target: one that we may just have used, and the next."""
 LEFT_OUT_MAX = 8
-"""The most message IDs that a previous instance may have skipped, or another gateway may have used."""
-_SKIP_DELAY_NS = 500_000_000
-"""Our IKE daemon applies an instruction to skip message IDs within this time."""
+"""Message IDs that the first leap skips. Each further one doubles the gap."""
+_REACH = 128
+"""How far behind or ahead a client is searched for."""
+_NEAR, _BLOCK = 3, 32
+"""Each round tries the nearest IDs below the estimate, and one block of the more distant ones."""
+_ROUNDS_A_SECOND = 100
+"""Limits the retransmissions when many clients are unreachable."""
+_SECOND_NS = 1_000_000_000
+_URGENT_NS, _PATIENT_NS = 5 * _SECOND_NS, 30 * _SECOND_NS
+"""The wait before a leap, which aborts the IKE daemon's request: charon retransmits once, or three times."""
 
 
 class UsedMessageIds(FailoverComponent):
-    """Keeps the message IDs of the IKE daemon and our clients in sync after redirects."""
+    """Runs the repair. An IKE_SA that only the running IKE daemon has ever used is left alone."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._deadlines.on(Due.UNTAKEN, self.send)
+        self._second = self._rounds = 0
+        self._deadlines.on(Due.UNTAKEN, self._retransmit)
 
-    def skip(self, case: ClientContext, redirect: Redirect) -> bool:
-        """Make our IKE daemon skip a redirect's message IDs. Returns False if that is not necessary."""
-        ike_sa, message_id = case.ike_sa, redirect.end_message_id
-        if ike_sa.message_id_initiator >= message_id:
-            return False
-        # mark: reclaim-skips-new-ike-sa
-        if ike_sa.spis != redirect.spis:
-            # The IKE_SA has been rekeyed, and the new one counts from 0.
-            return False
-        self._tell(case, redirect)
-        return True
+    # Takeovers, switchovers, reclaims and restarts
 
-    def _tell(self, context: ClientContext, redirect: Redirect) -> None:
-        message_id = redirect.end_message_id
-        # Update the record too: an IKE daemon that is down now will restore the client from it.
-        state = context.record.state.with_message_ids(
-            initiator=message_id, responder=context.ike_sa.message_id_responder
-        )
-        self._replicator.change(context.client, state)
-        self._note(context, redirect)
-        self._outbox.do(
-            ActivateClient(
-                client=context.client,
-                epoch=context.record.epoch,
-                state=state,
-                message_id_initiator=message_id,
-                stays_blocked=bool(context.installed.unusable),
-            )
-        )
+    def taken_over(self, case: ClientContext, redirect: Redirect, *, now_ns: int) -> None:
+        """Fill the IDs that a takeover has tried above the one that the client confirmed."""
+        case.ike_window = None
+        ids = case.watch_message_ids()
+        ids.position, ids.is_certain = redirect.next_message_id, True
+        ids.passed, ids.redirect = ids.reported, redirect
+        self.begin_again(case, now_ns=now_ns)
 
-    def reserve(self, case: ClientContext) -> Redirect | None:
-        """Make our IKE daemon skip the message IDs with which a switchover's target will redirect the client.
+    def reserve(self, case: ClientContext) -> None:
+        """Skip IDs for a switchover's target, which finds them in the record's `first_untaken`."""
+        ids = case.watch_message_ids()
+        if ids.end < ids.position + RESERVED:
+            ids.want(ids.end + RESERVED)
+        self._skip(case, ids)
+        self._replicate(case)
 
-        This is needed because a client that answers without moving sends its response to us. The target finds
-        the IDs in the record's `first_untaken`.
-
-        Returns:
-            The exchange that later brings the client past those IDs; None if the client has no usable keys.
-        """
-        earlier = self.resume(case)
-        left = earlier.message_ids_left() if earlier is not None else range(0)
-        known = case.ike_sa.message_id_initiator
-        first = left.start if left else known
-        redirect = self.stay_here(case, (first,), earlier)
-        if redirect is not None:
-            # If our IKE daemon has sent a request above the outstanding ones, it resends it above ours.
-            # mark: outstanding-requests-offered-again
-            redirect.lead_to(max(known + (known > left.stop), first + RESERVED))
-            self.skip(case, redirect)
+    def reclaim(
+        self, case: ClientContext, *, first: int, count: int, was_called: bool, now_ns: int
+    ) -> Redirect | None:
+        """Skip `count` IDs, from `first` if that is higher, and fill with a redirect to this gateway."""
+        ids = case.watch_message_ids()
+        # Repeated reclaims of a sleeping client must not widen the gap without end.
+        start = ids.end if ids.end < ids.position + LEFT_OUT_MAX else ids.position
+        ids.want(min(max(first, start) + count, ids.position + _REACH))
+        redirect = ids.redirect = self.stay_here(case, (), ids.redirect, was_called=was_called)
+        ids.is_reclaim = True
+        self.begin_again(case, now_ns=now_ns)
         return redirect
 
-    def catch_up(
-        self,
-        case: ClientContext,
-        redirect: Redirect,
-        *,
-        was_called: bool = True,
-        is_told: bool = True,
-        now_ns: int,
-    ) -> None:
-        """After a redirect has ended, keep sending its outstanding requests until the client accepts them.
-
-        Args:
-            was_called: False if no other gateway can have redirected the client.
-            is_told: False if our IKE daemon has not skipped the used message IDs yet.
-        """
-        case.track_outstanding(
-            OutstandingRequests(redirect, was_called, told_ns=0 if is_told else now_ns + _SKIP_DELAY_NS)
-        )
-        self._note(case, redirect)
-        self.send(case, now_ns)
-
     def recover(self, case: ClientContext, *, now_ns: int) -> None:
-        """Resume sending the outstanding requests that an adopted client's record lists."""
-        ike_sa, first = case.ike_sa, case.record.first_untaken
-        known = ike_sa.message_id_initiator
-        if first is None or first.spis != ike_sa.spis or first.message_id >= known:
-            return
-        # mark: new-instance-skips-message-ids
-        if known > first.message_id + RESERVED:
-            # The last ID may belong to a request of the IKE daemon, which must not receive the response to
-            # one of ours. If it does not, the IKE daemon's next request goes unanswered, and the gap is
-            # filled then.
-            case.track_window(
-                IkeWindow(
-                    ike_sa=ike_sa.spis, first_asked=known, answered=known, expected=expected_when_found(case)
-                )
-            )
-            self.fill(case, range(first.message_id, known - 1), now_ns=now_ns)
-        elif (redirect := self.stay_here(case, (first.message_id,), was_called=True)) is not None:
-            # First give the IKE daemon time to report any request that it has sent above these IDs.
+        """Watch an adopted client, and reclaim it if the previous instance died during a move or a repair."""
+        ids, first = case.watch_message_ids(), case.record.first_untaken
+        if first is not None and first.spis == ids.spis and first.message_id < ids.reported:
+            # Older releases raise the record before the IKE daemon, so skip again once it has reported.
             # mark: untaken-requests-resent
-            redirect.lead_to(known)
-            case.track_outstanding(
-                OutstandingRequests(
-                    redirect, was_called=True, told_ns=now_ns + _SKIP_DELAY_NS, is_untold=True
-                )
-            )
-            self.send(case, now_ns)
-
-    def fill(
-        self, case: ClientContext, message_ids: range, *, is_first_known: bool = False, now_ns: int
-    ) -> None:
-        """Send requests of our own with message IDs that the client may still be waiting for.
-
-        Args:
-            is_first_known: the client is known to have accepted all lower IDs.
-        """
-        if case.behind is not None and case.behind.redirect.spis == case.ike_sa.spis:
-            case.behind.redirect.lead_to(message_ids.stop)
-            return
-        redirect = self.stay_here(case, message_ids[:1], was_called=True)
-        if redirect is not None:
-            redirect.lead_to(message_ids.stop)
-            if is_first_known:
-                redirect.next_message_id = message_ids.start
-            self.catch_up(case, redirect, now_ns=now_ns)
-
-    def leap(self, case: ClientContext, *, now_ns: int) -> None:
-        """Advance both the IKE daemon and a client that may expect a higher ID than the IKE daemon uses."""
-        known = case.ike_sa.message_id_initiator
-        redirect = self.resume(case) or self.stay_here(case, (known,), was_called=True)
-        if redirect is not None:
-            redirect.lead_to(known + LEFT_OUT_MAX)
-            self.skip(case, redirect)
-            self.catch_up(case, redirect, is_told=False, now_ns=now_ns)
+            ids.position = ids.passed = first.message_id
+            ids.want(ids.reported)
+            ids.redirect, ids.is_reclaim = self.stay_here(case, (), was_called=True), True
+        self.review(case, now_ns=now_ns)
 
     def stay_here(
         self,
@@ -173,14 +107,13 @@ class UsedMessageIds(FailoverComponent):
         *,
         was_called: bool = False,
     ) -> Redirect | None:
-        """Build a redirect to the client's current gateway address; None if the client has no usable keys.
+        """Build a redirect to the client's current gateway address; None if it has no usable keys.
 
         Args:
-            message_ids: the IDs that the client may expect, the most likely first.
-            was_called: another gateway may have the client and its service address, so probe the path first.
+            was_called: another gateway may have redirected the client.
         """
-        record = case.record
-        local = record.state.ike_sa.local
+        record, local, addresses = case.record, case.ike_sa.local, self._advertised_addresses
+        is_liveness_check = case.state is State.RECALLING and not was_called
         try:
             return Redirect(
                 record.state,
@@ -188,107 +121,180 @@ class UsedMessageIds(FailoverComponent):
                 settings=self._settings,
                 entropy=self._entropy,
                 message_ids=message_ids,
-                further_addresses=self._advertised_addresses.besides(local.address, record),
+                further_addresses=addresses.besides(local.address, record),
                 is_at_local=True,
-                is_service_address=self._advertised_addresses.is_service_address(local.address),
+                is_service_address=addresses.is_service_address(local.address),
                 may_have_left=was_called,
                 earlier=earlier,
-                paths=self._advertised_addresses.paths_from(local.address) if was_called else None,
-                lost_max=_lost_max(case),
+                paths=None if is_liveness_check else addresses.paths_from(local.address),
             )
         except CallerError as error:
             self._outbox.report("record-unusable", client=record.client, detail=str(error))
             return None
 
-    def resume(self, case: ClientContext) -> Redirect | None:
-        """Stop retransmitting, and return the redirect with outstanding requests on the current IKE_SA."""
-        self._deadlines.cancel(Due.UNTAKEN, case)
-        behind = case.take_outstanding()
-        return behind.redirect if behind is not None and behind.redirect.spis == case.ike_sa.spis else None
+    # What the IKE daemon and the client report
+
+    def skipped(self, case: ClientContext, *, is_applied: bool, now_ns: int) -> None:
+        """Handle the IKE daemon's answer to a skip. The next round repeats one that has failed."""
+        ids = case.window
+        if ids is None or ids.skipping is None:
+            return
+        message_id, ids.skipping = ids.skipping, None
+        if is_applied:
+            # mark: ike-daemon-told-of-skipped-ids
+            ids.passed, ids.reported = max(ids.passed, message_id), max(ids.reported, message_id)
+            state = case.record.state.with_message_ids(
+                initiator=ids.reported, responder=case.ike_sa.message_id_responder
+            )
+            self._replicator.change(case.client, state)
+            self.begin_again(case, now_ns=now_ns)
+        else:
+            self.review(case, now_ns=now_ns)
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
-        """Handle a possible response to an outstanding request. True if it confirms a reclaim late."""
-        behind = case.behind
-        if behind is None or not header.is_response:
+        """Learn the client's position from a response. True if it confirms a reclaim late."""
+        ids, position = case.window, header.message_id + 1
+        if ids is None or not header.is_response:
             return False
-        redirect = behind.redirect
-        expected, was_answered = redirect.next_message_id, redirect.answered_message_id is not None
-        is_answer = redirect.hear(data)
-        if is_answer and redirect.answered is not None:
+        is_late = False
+        if ids.redirect is not None and ids.redirect.hear(data) and (answered := ids.redirect.answered):
             # Note each confirmation: the client may have followed another gateway between two of ours.
-            self._replicator.note_obeyed(case.client, redirect.answered)
-        if redirect.next_message_id > expected:
-            self.begin_again(case, now_ns=now_ns)
-        return is_answer and not was_answered and behind.was_called
+            self._replicator.note_obeyed(case.client, answered)
+            is_late, ids.is_reclaim = ids.is_reclaim and case.state is not State.RECALLING, False
+        is_searched = not ids.is_certain and not ids.is_in_sync
+        # A fragment cannot be authenticated here, so it counts only for the IKE daemon's own request.
+        is_fragment = header.next_payload == PayloadType.SKF and ids.passed < position == ids.reported
+        is_news = position > ids.position - (_REACH if is_searched else 0)
+        if is_news and (is_fragment or is_authentic(data, case.ike_sa)):
+            ids.position, ids.is_certain, ids.since_ns = position, True, now_ns
+            self._deadlines.cancel(Due.UNTAKEN, case)
+            if self.review(case, now_ns=now_ns) and position < ids.passed:
+                # The client has dropped the next request if that overtook this one.
+                self._fill(case, ids, (position,))
+        return is_late
+
+    # The repair
+
+    def review(self, case: ClientContext, *, now_ns: int) -> bool:
+        """Start or end the repair after a change. Returns True while the client is out of sync."""
+        ids = case.window
+        self._replicate(case)
+        if ids is not None and not ids.is_in_sync:
+            if not self._deadlines.has(Due.UNTAKEN, case):
+                ids.since_ns, ids.rounds = now_ns, 0
+                self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
+            return True
+        self._deadlines.cancel(Due.UNTAKEN, case)
+        if ids is not None:
+            if ids.has_leapt:
+                self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
+            ids.redirect, ids.is_reclaim, ids.has_leapt = None, False, False
+        return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
-        """Restart the retransmission schedule, because the client is reachable or has a new address."""
-        if case.behind is not None:
-            case.behind.restart_sendings()
+        """Send at once and restart the retransmissions, because there are new IDs or a new address."""
+        self._deadlines.cancel(Due.UNTAKEN, case)
+        if self.review(case, now_ns=now_ns):
             self.send(case, now_ns)
 
     def send(self, case: ClientContext, now_ns: int) -> None:
-        """Send the client its outstanding requests, if any, and schedule their retransmission."""
-        behind = case.behind
-        if behind is None:
+        """Run one round, and schedule the next. A silent client is retried for as long as we own it."""
+        ids = case.window
+        if ids is None or ids.is_in_sync:
             return
-        redirect, ike_sa = behind.redirect, case.ike_sa
-        if behind.is_untold and now_ns >= behind.told_ns:
-            behind.ike_daemon_checked()
-            if ike_sa.spis == redirect.spis and ike_sa.message_id_initiator <= redirect.end_message_id:
-                self._tell(case, redirect)
-                # mark: ike-daemon-told-of-skipped-ids
-                behind.pause(until_ns=now_ns + _SKIP_DELAY_NS)
-        # mark: request-waits-for-ike-daemon
-        if now_ns < behind.told_ns:
-            self._deadlines.set(Due.UNTAKEN, case, behind.told_ns)
-            return
-        redirect.remote = case.remote
-        requests = redirect.requests_left()
-        if not requests or ike_sa.spis != redirect.spis:
-            self.resume(case)
-            self._note(case, None)
-            return
-        # mark: reclaim-sends-path-probes
-        tests = redirect.way_tests()
-        for effect in redirect.as_effects(requests if tests is None else tests):
-            self._outbox.do(effect)
-        # A silent client is retried at long intervals for as long as we own it.
+        self._skip(case, ids)
+        if ids.skipping is None:
+            self._fill(case, ids, _candidates(ids))
         waits_ns = self._settings.redirect_retransmit_ns
-        wait_ns = (
-            waits_ns[behind.sendings] if behind.sendings < len(waits_ns) else self._settings.hold_retry_ns
-        )
-        behind.count_sending()
+        wait_ns = waits_ns[ids.rounds] if ids.rounds < len(waits_ns) else self._settings.hold_retry_ns
+        ids.rounds += 1
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
-    def _note(self, context: ClientContext, redirect: Redirect | None) -> None:
-        """Record the first outstanding message ID. A reclaim or switchover may have its own exchange."""
-        move = context.in_move
-        other = None if move is None else move.redirect or move.reserved
-        exchanges = [] if redirect is None else [redirect]
-        if other is not None and other is not redirect and other.spis == context.ike_sa.spis:
-            # mark: outstanding-ids-of-reclaim-kept
-            exchanges.append(other)
-        firsts = (
-            SentRequest(spis=each.spis, message_id=left.start)
-            for each in exchanges
-            if (left := each.message_ids_left())
+    def leap(self, case: ClientContext, *, now_ns: int) -> None:
+        """Skip further IDs if the client, which is known to use this gateway, is overdue with a response."""
+        ids = case.window
+        if ids is None or ids.is_in_sync or case.is_contested or ids.passed < ids.wanted:
+            return
+        is_urgent = case.record.awaits_keys or case.installed.unusable or case.has_question or ids.is_reclaim
+        is_overdue = now_ns - ids.since_ns >= (_URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS)
+        gap = max(0, ids.end - ids.position)
+        if is_overdue and gap < _REACH and case.state in (State.OURS, State.RECALLING):
+            # mark: leap
+            ids.want(ids.position + min(gap + max(gap, LEFT_OUT_MAX), _REACH))
+            ids.has_leapt = True
+            self._skip(case, ids)
+
+    def repeat_rekeys(self, case: ClientContext, outbound_spis: Iterable[int]) -> None:
+        """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one."""
+        client, state = case.client, case.record.state
+        if case.is_contested:
+            return
+        if state.is_bare:
+            # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
+            # mark: postponed-rekey-repeated
+            self._outbox.do(RekeyUnknownChildren(client=client))
+        for outbound_spi in () if refuses_child_rekeys(state.ike_sa) else outbound_spis:
+            self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
+
+    def _retransmit(self, context: ClientContext, now_ns: int) -> None:
+        if (ids := context.window) is None:
+            return
+        second = now_ns // _SECOND_NS
+        self._second, self._rounds = second, self._rounds + 1 if second == self._second else 1
+        if self._rounds > _ROUNDS_A_SECOND and context.state is not State.RECALLING:
+            self._deadlines.set(Due.UNTAKEN, context, now_ns + self._rounds * _SECOND_NS // _ROUNDS_A_SECOND)
+            return
+        # A silent client may be dead, or a rival's. Only a reclaim follows it, with one leap.
+        if (ids.is_reclaim and not ids.has_leapt) or context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+            self.leap(context, now_ns=now_ns)
+        self.send(context, now_ns)
+
+    def _skip(self, context: ClientContext, ids: MessageIds) -> None:
+        if ids.skipping is not None or ids.wanted <= ids.passed:
+            return
+        # Above `reported`, which the IKE daemon may be using right now.
+        ids.skipping = min(max(ids.wanted, ids.reported + 1), MESSAGE_ID_MAX)
+        record, responder = context.record, context.ike_sa.message_id_responder
+        self._outbox.do(
+            ActivateClient(
+                client=record.client,
+                epoch=record.epoch,
+                state=record.state.with_message_ids(initiator=ids.skipping, responder=responder),
+                message_id_initiator=ids.skipping,
+                stays_blocked=bool(context.installed.unusable),
+                route_offset=record.route_offset,
+            )
         )
-        first = min(firsts, key=lambda request: request.message_id, default=None)
+
+    def _fill(self, context: ClientContext, ids: MessageIds, message_ids: Sequence[int]) -> None:
+        # A target or a rival may need the IDs.
+        if not message_ids or context.state in AT_TARGET or (context.is_contested and not ids.is_reclaim):
+            return
+        if ids.redirect is None:
+            # mark: lost-requests-filled
+            ids.redirect = self.stay_here(context, ())
+            self._replicate(context)
+        if (redirect := ids.redirect) is not None:
+            # mark: reclaim-follows-client
+            redirect.remote = context.remote
+            # mark: reclaim-sends-path-probes
+            tests = redirect.way_tests()
+            for effect in redirect.as_effects(map(redirect.request, message_ids) if tests is None else tests):
+                self._outbox.do(effect)
+
+    def _replicate(self, context: ClientContext) -> None:
+        """Tell the standbys and the next instance where to start their search."""
+        ids, first = context.window, None
+        if ids is not None and (ids.has_gap or (ids.redirect and not ids.is_certain and not ids.is_in_sync)):
+            first = SentRequest(spis=ids.spis, message_id=ids.position)
         self._replicator.note_untaken(context.client, first)
 
 
-def _lost_max(context: ClientContext) -> int:
-    """How many requests before the first known message ID the client may have missed."""
-    if context.record.awaits_keys:
-        # Until a found client answers its rekey, we cannot know what the previous instance skipped.
-        return LEFT_OUT_MAX
-    # The previous instance may have died before replicating the IDs that it skipped.
-    # mark: skipped-ids-after-second-restart
-    return 1 if context.installed.found_ns is None else RESERVED + 1
-
-
-def expected_when_found(case: ClientContext) -> int | None:
-    """An upper bound for the previous instance's `IkeWindow.expected`, if the client was adopted."""
-    found = case.installed.found_expecting
-    return found.message_id if found is not None and found.spis == case.ike_sa.spis else None
+def _candidates(ids: MessageIds) -> list[int]:
+    """The IDs to send in this round, in the order in which the client would accept them."""
+    tried = set(range(ids.position - (0 if ids.is_certain else _NEAR), ids.position + _REACH))
+    blocks = range(ids.position, max(0, ids.position - _REACH), -_BLOCK)
+    if blocks and ids.rounds and not ids.is_certain:
+        end = blocks[(ids.rounds - 1) % len(blocks)]
+        tried.update(range(end - _BLOCK, end))
+    return sorted(each for each in tried if 0 <= each < ids.passed)

@@ -47,11 +47,14 @@ class Taker:
         self.replicator.change(CLIENT, self.state)
         self.cases, self.case = owner.cases, owner.case
         self.windows, self.deadlines = owner.ike_windows, owner.deadlines
+        self.repair = owner.used_message_ids
+        self.windows.restoring(self.case, self.state.ike_sa)
         self.windows.has(self.case)
         self.now_ns = 10**9
 
     def hear(self, *messages: bytes) -> None:
         for message in messages:
+            self.repair.ike_received(self.case, peek_header(message), message, now_ns=self.now_ns)
             self.windows.hear(self.case, peek_header(message), message, now_ns=self.now_ns)
 
     def told(self, *, after_ns: int = 250_000_000) -> list[Effect]:
@@ -110,6 +113,7 @@ def test_ike_daemon_that_waits_for_an_answer_is_told_later(taker: Taker) -> None
     """charon would ask anew under the same message ID, and take the old answer for the new one."""
     asking = taker.state.with_message_ids(initiator=4, responder=EXPECTED)
     taker.replicator.change(CLIENT, asking)
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
     taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
     assert taker.told() == []
     taker.hear(request(taker.state.ike_sa, 3, is_response=True))

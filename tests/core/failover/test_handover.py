@@ -113,6 +113,11 @@ class Move:
         self.now_ns = due_ns
         self.tick()
 
+    def receive(self, answer: bytes) -> None:
+        used = self.owner.used_message_ids
+        assert not used.ike_received(self.case, peek_header(answer), answer, now_ns=self.now_ns)
+        self.calls_back.ike_received(self.case, answer, now_ns=self.now_ns)
+
     def removals(self) -> list[RemoveClient]:
         return [effect for effect in self.outbox.effects if isinstance(effect, RemoveClient)]
 
@@ -123,7 +128,7 @@ class Move:
             self.activations = len(activations)
             since = self.outbox.effects[self.outbox.effects.index(activations[-1]) :]
             assert not any(isinstance(effect, SendIke) for effect in since)
-            self.calls_back.activated(CLIENT, now_ns=self.now_ns)
+            self.owner.used_message_ids.skipped(self.case, is_applied=True, now_ns=self.now_ns)
         sent = [effect.data for effect in self.outbox.effects if isinstance(effect, SendIke)]
         assert not sent or activations[-1].message_id_initiator > max(
             decode_header(data).message_id for data in sent
@@ -268,7 +273,7 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
             seen += 1
             answer = client.hear(data)
             if answer is not None:
-                move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
+                move.receive(answer)
         if move.is_moving:
             move.pass_time()
     owned = move.owner.owned()
@@ -284,14 +289,12 @@ def test_a_client_whose_target_died_is_told_to_stay_whatever_message_id_it_expec
     assert move.now_ns - SPOKE_NS < 6 * SECOND
 
 
-def test_message_ids_that_the_target_saw_answered_are_not_used_again(move: Move) -> None:
+def test_reclaim_reaches_the_message_id_that_the_target_reports(move: Move) -> None:
     state = move.owner.owned().record.state
-    expected = state.ike_sa.message_id_initiator + 2
+    expected = state.ike_sa.message_id_initiator + 20
     client = Client(state, expects=expected)
     move.hear(OfferOutcome.GAVE_UP, message_id=expected)
-    (data,) = move.redirects()
-    answer = client.hear(data)
-    assert answer is not None
+    answer = next(filter(None, map(client.hear, move.redirects())))
     move.calls_back.ike_received(move.case, answer, now_ns=move.now_ns)
     assert "client-kept" in move.owner.reported()
 
@@ -301,8 +304,7 @@ def test_a_client_that_is_not_heard_is_taken_to_have_obeyed_the_target(move: Mov
     client = Client(state, expects=state.ike_sa.message_id_initiator + 1)
     move.now_ns += 2 * SECOND
     move.hear(OfferOutcome.GAVE_UP)
-    (data,) = move.redirects()
-    assert client.hear(data) is not None
+    assert any(map(client.hear, move.redirects()))
 
 
 def test_a_client_that_answers_nobody_stays_and_is_not_tried_again_at_once(move: Move) -> None:
@@ -310,8 +312,8 @@ def test_a_client_that_answers_nobody_stays_and_is_not_tried_again_at_once(move:
     while move.is_moving:
         move.pass_time()
     assert CLIENT in move.owner.replicator
-    # Six message IDs, from the one before to the one that would come after the last one tried.
-    assert len(set(move.redirects())) == 6
+    # Three IDs below the record's, five for the reclaim, and one leap of eight.
+    assert len(set(move.redirects())) == 16
     assert not move.handovers.may_try(CLIENT, now_ns=move.now_ns)
 
 
@@ -387,7 +389,7 @@ def test_a_client_is_called_back_where_another_gateway_hears_it(*, is_called: bo
     roamed.outbox.effects.clear()
     roamed.pass_time()
     sent = [effect.destination for effect in roamed.outbox.effects if isinstance(effect, SendIke)]
-    assert sent == [elsewhere]
+    assert set(sent) == {elsewhere}
 
 
 @pytest.mark.parametrize("was_told", [False, True])
@@ -449,10 +451,8 @@ def test_a_client_is_not_left_to_a_rival_that_began_anew() -> None:
 
 def test_a_client_that_answers_stays_and_the_rival_hears_of_it() -> None:
     asked = asked_for_a_rival()
-    (data,) = asked.redirects()
-    expects = peek_header(data).message_id
-    answer = Client(asked.owner.owned().record.state, expects=expects).hear(data)
-    assert answer is not None
+    client = Client(asked.case.record.state, expects=asked.case.ike_sa.message_id_initiator)
+    answer = next(filter(None, map(client.hear, asked.redirects())))
     asked.calls_back.ike_received(asked.case, answer, now_ns=asked.now_ns)
     assert asked.owner.owned().record.epoch.counter == 6
 
@@ -590,7 +590,8 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
     assert activation.message_id_initiator == 5
     move.acknowledge()
     assert move.offers() == []
-    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
+    move.acknowledge()
     record = move.owner.owned().record
     assert move.offers() == [
         OfferClients(offers=(Offer(client=CLIENT, epoch=record.epoch, sequence=record.sequence),))
@@ -600,7 +601,7 @@ def test_target_calls_when_our_ike_daemon_is_above_what_it_uses() -> None:
 
 def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> None:
     move = ReservingMove()
-    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
     assert move.offers() == []
     move.acknowledge()
     assert len(move.offers()) == 1
@@ -617,7 +618,7 @@ def test_target_is_offered_no_client_before_it_knows_what_is_left_to_it() -> Non
 )
 def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferOutcome, taken: int) -> None:
     move = ReservingMove()
-    move.calls_back.activated(CLIENT, now_ns=move.now_ns)
+    move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
     move.acknowledge()
     move.offers()
     client = Client(move.owner.owned().record.state, expects=3 + taken)
@@ -625,7 +626,7 @@ def test_client_that_stays_gets_over_what_was_left_to_the_target(outcome: OfferO
     move.hear(outcome)
     seen = 0
     while move.is_moving or move.next_deadline_ns() is not None:
-        move.calls_back.activated(CLIENT, now_ns=move.now_ns)
+        move.owner.used_message_ids.skipped(move.case, is_applied=True, now_ns=move.now_ns)
         sent = [each.data for each in move.outbox.effects if isinstance(each, SendIke)][seen:]
         seen += len(sent)
         for answer in filter(None, map(client.hear, sent)):

@@ -1,0 +1,155 @@
+"""Setters that plain assignments have replaced, and the predecessors of `MessageIds`."""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.ipsec.security_association import IkeSpis
+
+
+class IkeWindow(msgspec.Struct, gc=False):
+    """Tracks the message IDs of a client that may be out of step with the IKE daemon (message_id_sync.py)."""
+
+    ike_sa: IkeSpis
+    first_asked: int | None = None
+    """The message ID of the IKE daemon's first request after a restart, until the client answers it."""
+    left_out: int | None = None
+    """The first message ID below `first_asked` that the previous instance may have skipped."""
+    is_found: bool = False
+    """True if gossipsa restarted and adopted the client without a record, so that it is unknown which
+    requests the client has missed."""
+    made_up_ns: int | None = None
+    """When an adopted client was sent the requests it may have missed. None once it answers."""
+    answered: int = 0
+    """The client has answered all of the IKE daemon's requests below this message ID."""
+    expected: int | None = None
+    """The message ID that the IKE daemon expects by the record. None once it has accepted a request."""
+    ignored: int | None = None
+    """The message ID of the client's last request that the IKE daemon ignored, until it is accepted."""
+    told_ns: int = 0
+    """The time by which the IKE daemon will have reported any request that it is sending now."""
+
+    def taken_below(self, message_id: int) -> bool:
+        """Record that the IKE daemon now expects `message_id`.
+
+        Returns:
+            True if it has just accepted the request that it had ignored.
+        """
+        if message_id == self.expected:
+            return False
+        self.expected = None
+        if self.ignored is None or self.ignored >= message_id:
+            return False
+        self.ignored = None
+        return True
+
+    @property
+    def first_unanswered(self) -> int:
+        """The lowest message ID whose response would tell something new."""
+        return self.answered if self.first_asked is None else min(self.first_asked, self.answered)
+
+    def await_answer_to(self, message_id: int | None) -> None:
+        self.first_asked = message_id
+
+    def doubt_skipped(self, message_ids: range) -> None:
+        """Record that the previous instance may have skipped these message IDs without sending them."""
+        self.left_out, self.first_asked = message_ids.start, message_ids.stop
+
+    def stop_doubting(self) -> None:
+        self.first_asked = self.left_out = None
+
+    def note_answer(self, message_id: int) -> None:
+        self.answered, self.made_up_ns = message_id + 1, None
+
+    def note_resent(self, at_ns: int | None) -> None:
+        self.made_up_ns = at_ns
+
+    def note_ignored(self, message_id: int) -> None:
+        self.ignored = message_id
+
+    def await_ike_daemon(self, *, until_ns: int) -> None:
+        self.told_ns = until_ns
+
+
+class OutstandingRequests(msgspec.Struct, eq=False):
+    """Requests from gossipsa itself that the client has not processed yet (used_message_ids.py)."""
+
+    redirect: Redirect
+    was_called: bool
+    """False if no other gateway can have redirected the client."""
+    sendings: int = 0
+    told_ns: int = 0
+    """The time by which the IKE daemon will have skipped the used message IDs. Nothing is sent earlier."""
+    is_untold: bool = False
+    """True if the IKE daemon may not have skipped them, because the previous instance died at that moment."""
+
+    def count_sending(self) -> None:
+        self.sendings += 1
+
+    def restart_sendings(self) -> None:
+        self.sendings = 0
+
+    def ike_daemon_checked(self) -> None:
+        self.is_untold = False
+
+    def pause(self, *, until_ns: int) -> None:
+        self.told_ns = until_ns
+
+
+class ClientHandover:
+    def reserve(self, reserved: Redirect | None, *, is_applied: bool) -> None:
+        """Leave message IDs to the target. `is_applied`: the IKE daemon skips them already."""
+        self.reserved, self.is_reserved = reserved, is_applied
+
+    def reservation_applied(self) -> None:
+        self.is_reserved = True
+
+    def drop_reservation(self) -> None:
+        self.reserved = None
+
+    def queue_sending(self, requests: tuple[bytes, ...]) -> None:
+        self.unsent = requests
+        self.sendings += 1
+
+    def take_unsent(self) -> tuple[bytes, ...]:
+        unsent, self.unsent = self.unsent, None
+        return unsent or ()
+
+
+class Installed:
+    def adopt(self, ike_sa: IkeSa, now_ns: int) -> None:
+        """Record that the client was recovered from the previous instance, with this IKE_SA in its record."""
+        self.found_ns = now_ns
+        self.found_asking = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
+
+    def doubt_last_answer(self, ike_sa: IkeSa) -> None:
+        """Record that the client may have missed the response to its last request on this IKE_SA."""
+        self.found_expecting = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_responder)
+
+    def ike_daemon_moved_on(self) -> None:
+        self.found_asking = None
+
+
+class ClientContext:
+    def track_window(self, window: IkeWindow) -> None:
+        from gossipsa.core.failover.client_context import MessageIds
+
+        known = max(window.answered, window.first_asked or 0)
+        self.ike_window = MessageIds(
+            window.ike_sa,
+            reported=known,
+            passed=max(0, known - 1),
+            position=known,
+            uncached=None if window.expected is None else window.expected - 1,
+            ignored=window.ignored,
+            quiet_ns=window.told_ns,
+        )
+
+    def track_outstanding(self, requests: OutstandingRequests) -> None:
+        self.behind = requests
+
+    def take_outstanding(self) -> OutstandingRequests | None:
+        requests, self.behind = self.behind, None
+        return requests

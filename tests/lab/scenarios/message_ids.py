@@ -1,0 +1,121 @@
+"""A strongSwan client falls behind its gateway's message IDs, and then gets ahead of them."""
+
+import os
+import socket
+import struct
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from gossipsa.backends.strongswan import ha_codec
+from gossipsa.backends.strongswan.client_table import ClientTable
+from gossipsa.backends.strongswan.ha_attributes import wire_formats_of_release
+from gossipsa.ikev2.message import Message, seal_message
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import IkeSa
+from tests.lab import topology
+from tests.lab.gossipsa_node import HA_PORT
+from tests.lab.laboratory import Laboratory
+from tests.lab.namespaces import socket_in
+from tests.lab.strongswan import Charon
+from tests.lab.waiting import wait_until
+
+_LOST = 5
+_FOREIGN_IDS = 20
+_TIMEOUT_S = 90.0
+
+
+def message_ids(results: Path) -> dict[str, Any]:
+    """Five charons die over a lost request each. Later, another host uses the client's next IDs."""
+    with Laboratory(results, clients=1, bystanders=0) as lab:
+        lab.start_gateways()
+        lab.start_gossipsa()
+        charon, node, host = lab.gateways["a"], lab.nodes["a"], lab.client_host.namespace
+        with _raw_udp("a") as tap:
+            lab.connect_clients()
+            ike_sa = _overheard(tap, charon)
+        lab.wait_replicated(copies=2)
+        before = lab.client_statuses()
+
+        drop = "table ip deaf { chain ike { type filter hook input priority 0; udp dport 4500 drop; }; }"
+        topology.in_namespace(host, ["nft", drop])
+        for restores in range(_LOST):
+            _rekey(charon)
+            time.sleep(1)
+            charon.kill()
+            charon.start()
+            charon.wait_ready()
+            wait_until(
+                lambda restores=restores: node.count_logged("client-restored") > restores,
+                timeout_s=_TIMEOUT_S,
+                what="the restore",
+            )
+        topology.in_namespace(host, ["nft", "delete table ip deaf"])
+        pings = lab.ping_clients(interval_ms=200)
+        _rekey(charon)
+        behind = lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S)
+
+        # charon keeps a replaced CHILD_SA for 5 s.
+        time.sleep(7)
+        before = lab.client_statuses()
+        _use_ids(ike_sa)
+        _rekey(charon)
+        unrepaired = lab.wait_rekeyed(before, timeout_s=3)
+        ahead = lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S)
+        receiving = lab.wait_until_receiving(list(before), timeout_s=10)
+        pings.stop()
+        return {
+            "clients": list(before),
+            "rekeyed": {"behind": behind, "unrepaired": unrepaired, "ahead": ahead},
+            "receiving": receiving,
+            "first_ike_sa": ike_sa.spis.initiator.hex(),
+            "last_ike_sas": [
+                sa["initiator-spi"] for each in (charon, lab.client_host) for _, sa in each.sas()
+            ],
+        }
+
+
+def _raw_udp(namespace: str) -> socket.socket:
+    return socket_in(namespace, lambda: socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_UDP))
+
+
+def _overheard(tap: socket.socket, charon: Charon) -> IkeSa:
+    """The only client's IKE_SA with its keys, from the HA messages that `tap` has received."""
+    with charon.vici() as vici:
+        formats = wire_formats_of_release(vici.request("version")["version"])
+    table = ClientTable()
+    with suppress(BlockingIOError):
+        while packet := tap.recv(65535, socket.MSG_DONTWAIT):
+            if int.from_bytes(packet[22:24]) == HA_PORT:
+                table.handle(ha_codec.decode(packet[28:], ha_codec.format_of(packet[28:], formats)), now_ns=0)
+    (client,) = table.clients()
+    return table.state(client).ike_sa
+
+
+def _use_ids(ike_sa: IkeSa) -> None:
+    """Send liveness checks from gateway b, as a stale owner would."""
+    keys = ike_keys_of(ike_sa)
+    with _raw_udp("b") as raw:
+        for message_id in range(_FOREIGN_IDS):
+            request = Message(
+                spi_i=ike_sa.spis.initiator,
+                spi_r=ike_sa.spis.responder,
+                exchange=ExchangeType.INFORMATIONAL,
+                is_initiator=False,
+                is_response=False,
+                message_id=message_id,
+                payloads=(),
+            )
+            data = seal_message(request, keys, iv=os.urandom(keys.suite.iv_bytes))
+            header = struct.pack("!4HI", 4500, 4500, len(data) + 12, 0, 0)
+            raw.sendto(header + data, (str(ike_sa.remote.address), 0))
+            time.sleep(0.1)
+
+
+def _rekey(charon: Charon) -> None:
+    ((_, sa),) = charon.sas()
+    with charon.vici() as vici:
+        for child in sa["child-sas"].values():
+            vici.request("rekey", {"child-id": child["uniqueid"]})

@@ -1,0 +1,15 @@
+"""A strongSwan client whose message IDs are out of sync is rekeyed on the IKE_SA that it has."""
+
+import pytest
+
+from tests.lab.conftest import RunScenario
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+
+def test_client_is_rekeyed_from_behind_and_from_ahead(run_scenario: RunScenario) -> None:
+    findings = run_scenario("message_ids", timeout_s=400)
+    clients = findings["clients"]
+    assert findings["rekeyed"] == {"behind": clients, "unrepaired": [], "ahead": clients}
+    assert findings["receiving"] == clients
+    assert findings["last_ike_sas"] == [findings["first_ike_sa"]] * 2
