@@ -461,7 +461,7 @@ class Adoption(FailoverComponent):
                 for name in holders:
                     taken.setdefault(name, []).append(ownership)
                 # The announcement is sent only once.
-                # mark: superseded-copy-dropped
+                # mark: earlier-instances-copies-dropped
                 self._replicator.drop_superseded(record, holders, kept.owner)
                 continue
             if record.epoch.counter:
