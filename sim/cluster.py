@@ -14,6 +14,7 @@ from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
 
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS
 from gossipsa.core.model.settings import (
     AddressSettings,
     GatewaySettings,
@@ -461,6 +462,7 @@ class Cluster:
             entropy=host.random_stream("entropy", host.boots).randbytes,
             remembered=host.members,
             called_owners=host.called_owners,
+            optional_effects=OPTIONAL_EFFECTS,
         )
         driver = self._make_driver(host, boot=host.boots)
         process = Process(

@@ -1,92 +1,105 @@
 """Carries out the core's effects on a simulated host.
 
-Effects on clients are passed to the daemon's own procedures (`ClientInstaller`, `ClientKeeper` and
-`SequenceNumberFence`), which run against a simulated kernel and IKE daemon. The driver only decides when they
-run: in order for each client, after a random delay, one client per batch. If the process dies, a procedure
-stops where it is and the host keeps whatever it had changed.
+Effects on clients go to the daemon's own reconciler, which runs against a simulated kernel and IKE daemon.
+The driver only lets each batch take a random time. If the process dies, a step stops where it is and the host
+keeps whatever it had changed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
-from gossipsa.backends.install.backends import Backends
-from gossipsa.backends.install.client_checker import ClientChecker
-from gossipsa.backends.install.client_installer import ClientInstaller
-from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.client_parts import traffic_pairs
-from gossipsa.backends.install.deferred_imports import ImportDeferred
-from gossipsa.backends.install.packet_limits import lane_limit
-from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
-from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends._reconciler import host as reconciled
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import Step
+from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends._reconciler.reconciler import Chore, HostEffect, Reconciler
 from gossipsa.core.model import effects
-from gossipsa.core.model.effects import Effect, OutboundNumbers
+from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
-from gossipsa.daemon.installer import CLIENT_EFFECTS, ClientEffect, procedures_by_effect
-from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_liveness_probe
-from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.trust import decode_trust_list
 from sim.host import Host
 from sim.install.data_paths import SimulatedDataPaths
 from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter
-from sim.install.runtime import Semaphore, VirtualRuntime
-from sim.install.steps import Job, Steps
+from sim.install.runtime import VirtualRuntime
+from sim.install.steps import Steps
 from sim.process import Process
-from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS
+from sim.virtual_clock import SECOND_NS
 
-_DELAY_MIN_NS = 300 * MICROSECOND_NS
-_DELAY_MAX_NS = 8 * MILLISECOND_NS
 _NATT_PORT = 4500
 
 
-class _ClientQueue:
-    """Keeps the effects of one client in order."""
+async def _refuse_none(_: reconciled.States) -> dict[ClientId, str]:
+    return {}
 
-    def __init__(self, runtime: VirtualRuntime) -> None:
-        self.lock = runtime.new_lock()
-        self.elapsed_delays = Semaphore(runtime)
-        self.last_delay_ends_ns = 0
+
+async def _not_needed(*_: object) -> None:
+    """Simulated hosts have no default route and no connection tracking."""
+
+
+_SAFEGUARDS = reconciled.Safeguards(
+    guard_arriving=_refuse_none,
+    flows_written=_not_needed,
+    is_own=lambda _: False,
+    guard_own=_not_needed,
+    guard_departing=_not_needed,
+)
+
+
+class _Loop(Loop):
+    driver: Driver
+
+    async def perform(self, step: Step, batch: Batch) -> None:
+        await self.driver.steps.begin_batch(step, batch.all)
+        await self.driver.perform(step, batch, partial(super().perform, step, batch))
+
+
+class _Reconciler(Reconciler):
+    driver: Driver
+
+    async def do_chore(self, chore: Chore) -> None:
+        await self.driver.steps.delay()
+        await super().do_chore(chore)
+        if isinstance(chore, effects.AdoptClients):
+            self.driver.ike.report_after_adoption()
 
 
 class Driver:
-    """The driver of one gossipsa process.
+    """The driver of one gossipsa process. To plant a bug, override `perform` or name other adapters."""
 
-    To plant a bug in a procedure, subclass the daemon's class and name it in one of the attributes below.
-    """
-
-    backends_class = Backends
-    installer_class = ClientInstaller
-    keeper_class = ClientKeeper
+    kernel_adapter_class = SimulatedKernelAdapter
     ike_adapter_class = SimulatedIkeAdapter
 
     def __init__(self, host: Host, *, boot: int) -> None:
         self.host = host
         self.process: Process
-        self._clock = host.clock
         self._random = host.random_stream("driver", boot)
-        self._runtime = VirtualRuntime(host.clock, lambda: self.process)
-        self._steps = Steps(host, self._runtime, random=host.random_stream("steps", boot))
-        self._queues: dict[ClientId, _ClientQueue] = {}
-        self._ike = self.ike_adapter_class(host, self._steps)
-        self._backends = backends = self.backends_class(
-            SimulatedKernelAdapter(host, self._steps),
-            self._ike,
+        runtime = VirtualRuntime(host.clock, lambda: self.process)
+        self.steps = Steps(host, runtime, random=host.random_stream("steps", boot))
+        self.ike = self.ike_adapter_class(host, self.steps)
+        self.reconciled = reconciled.Host(
+            self.kernel_adapter_class(host, self.steps),
+            self.ike,
+            paths=SimulatedDataPaths(host, self.steps) if host.import_delay_max_ns else None,
+            safeguards=_SAFEGUARDS,
+            runtime=runtime,
             announces_own=True,
-            runtime=self._runtime,
+            report=self._report,
         )
-        paths = SimulatedDataPaths(host, self._steps) if host.import_delay_max_ns else None
-        self._installer = self.installer_class(backends, report=self._report, data_paths=paths)
-        self._import_scheduled: set[ClientId] = set()
-        host.hear_ike = self._hear_ike
-        host.note_ike_daemon_restart = backends.ike_daemon_restarted
-        self._keeper = self.keeper_class(backends, self._installer, report=self._report)
-        self._checker = ClientChecker(backends)
-        numbers = SequenceNumberFence(backends, report=self._report)
-        self._procedures = procedures_by_effect(self._installer, self._keeper, numbers)
+        loop = _Loop(self.reconciled, answer=self.answer)
+        if host.import_delay_max_ns:
+            # This stands for the thousands of clients that may be ahead in the queue.
+            loop.quiet_s = self._random.randrange(host.import_delay_max_ns) / SECOND_NS
+            loop.hand_over_wait_s = host.import_delay_max_ns / SECOND_NS
+        self.reconciler = _Reconciler(loop, repairs=True)
+        loop.driver = self.reconciler.driver = self
+        host.hear_ike = self.reconciler.hear
+        host.note_ike_daemon = self.reconciler.ike_daemon_started
+        runtime.start_soon(self.reconciler.run)
 
     def carry_out(self, effect: Effect) -> None:
         """Start an effect. Its result reaches the core later, as an input."""
@@ -113,27 +126,17 @@ class Driver:
                 self.host.send_ike_message(effect.source, effect.destination, effect.data)
             case effects.Report():
                 self._report(effect)
-            case effects.ActivateClient():
-                self.activate(effect)
-            case effects.RemoveClient():
-                self.take_out(effect)
-            case effects.AdoptClients():
-                self._start_chore(effect, partial(self._adopt, effect))
-            case effects.CheckClients():
-                self._start_chore(effect, partial(self._check, effect))
-            case effects.DeleteUnusedRoutes():
-                self._start_chore(effect, self._keeper.delete_unused_routes)
-            case effects.NoteClientNetworks():
-                # Simulated hosts have no default route.
-                pass
-            case effects.KeepAddresses():
-                # Simulated clients bring their own virtual IPs, so there are no pools.
+            case effects.OwnedClientChanged():
+                self.reconciler.follow(effect)
+            case effects.NoteClientNetworks() | effects.RecheckLinks() | effects.AttachmentChanged():
+                # Simulated hosts have no default route, no late link events and no applications.
                 pass
             case effects.AddressEffect():
                 self.host.change_address(effect, self.process)
             case _:
-                assert isinstance(effect, CLIENT_EFFECTS), f"unknown effect {type(effect).__name__}"
-                self._submit(effect)
+                assert isinstance(effect, HostEffect), f"unknown effect {type(effect).__name__}"
+                refusal = self.reconciler.submit(effect)
+                assert refusal is None
 
     def probe_ike(self, effect: effects.ProbeIke) -> None:
         """Send a liveness probe to another gateway's IKE daemon."""
@@ -148,116 +151,12 @@ class Driver:
             Endpoint(self.host.ike_address, _NATT_PORT), Endpoint(effect.address, _NATT_PORT), probe
         )
 
-    def activate(self, effect: effects.ActivateClient) -> None:
-        """Queue the activation of a client that has answered."""
-        self._submit(effect)
+    async def perform(self, step: Step, batch: Batch, as_usual: Callable[[], Awaitable[None]]) -> None:
+        """Take one step of the reconciler."""
+        await as_usual()
 
-    def take_out(self, effect: effects.RemoveClient) -> None:
-        """Queue the removal of a client."""
-        self._submit(effect)
-
-    # Single steps, done at once, for tests that prepare a host by hand. The procedures do not call these.
-
-    def block(self, client: ClientId, state: ClientState) -> tuple[Answer, ...]:
-        """Block outbound traffic to a client."""
-        reasons = self._runtime.run_now(self._backends.block({client: traffic_pairs(state)}))
-        return (KernelError(reasons[client], errno=0) if reasons else None,)
-
-    def unblock(self, client: ClientId) -> None:
-        """Remove a client's block, unless another connection needs it."""
-        self._runtime.run_now(self._backends.unblock([client]))
-
-    def delete_routes(self, client: ClientId, state: ClientState) -> None:
-        """Delete a client's routes, unless another connection needs them."""
-        self._runtime.run_now(self._backends.delete_routes({client: state}))
-
-    def limit(self, outbound: SaId, numbers: OutboundNumbers) -> SetPacketLimit:
-        """Return the packet limits for an outbound SA."""
-        return lane_limit(outbound, sent=numbers.sent, last=numbers.packet_limit)
-
-    def set_numbers(self, state: ClientState, numbers: OutboundNumbers) -> list[Answer]:
-        """Set the packet limits and sequence numbers of one CHILD_SA."""
-        outbound = SaId(numbers.outbound_spi, state.ike_sa.remote.address)
-        inbound = SaId(numbers.inbound_spi, state.ike_sa.local.address)
-        changes = [
-            SetNumbers(id=outbound, sent=numbers.sent),
-            SetNumbers(id=inbound, received=numbers.received, window_bitmap=numbers.window_bitmap),
-        ]
-        kernel = self.host.kernel
-        return [*kernel.set_packet_limits([self.limit(outbound, numbers)]), *kernel.set_numbers(changes)]
-
-    # Running the procedures.
-
-    def _submit(self, effect: ClientEffect) -> None:
-        if isinstance(effect, effects.RouteClient) and effect.present:
-            self._installer.expect_route(effect)
-        queue = self._queues.get(effect.client)
-        if queue is None:
-            queue = self._queues[effect.client] = _ClientQueue(self._runtime)
-        # Every effect has a delay before it starts. An installation has another one, for the import.
-        delays = 2 if isinstance(effect, effects.InstallClient) else 1
-        for _ in range(delays):
-            queue.last_delay_ends_ns = max(self._clock.now_ns, queue.last_delay_ends_ns) + self._delay_ns()
-            self._runtime.call_at(queue.last_delay_ends_ns, queue.elapsed_delays.release)
-        job = Job(effect, delays=delays, elapsed_delays=queue.elapsed_delays)
-        self._runtime.start(self._run_in_order(effect, job, queue), context=job)
-
-    async def _run_in_order(self, effect: ClientEffect, job: Job, queue: _ClientQueue) -> None:
-        async with queue.lock:
-            await job.wait_for_delay()
-            if job.state is None and effect.client in self._installer.kernel_only:
-                job.state = self._installer.kernel_only[effect.client].state
-            for procedure in self._procedures[type(effect)]:
-                self._answer(await procedure([effect]))
-            # An installation that failed early has not used its second delay.
-            await job.wait_for_delay()
-        clients = self._installer.kernel_only
-        is_asking = clients.is_due(effect.client) and clients[effect.client].requests
-        if is_asking and isinstance(effect, effects.ActivateClient):
-            self._submit(ImportDeferred(client=effect.client))
-        self._schedule_imports()
-
-    def _hear_ike(self, datagram: IkeDatagram) -> None:
-        if (client := self._installer.kernel_only.hear(datagram)) is not None:
-            self._submit(ImportDeferred(client=client))
-
-    def _schedule_imports(self) -> None:
-        """Queue the import of each client that only the kernel carries, after a random time."""
-        clients = self._installer.kernel_only
-        for client in clients.first_due(len(clients)):
-            if client not in self._import_scheduled:
-                self._import_scheduled.add(client)
-                delay_ns = self._random.randrange(self.host.import_delay_max_ns)
-                self._runtime.call_at(self._clock.now_ns + delay_ns, partial(self._import, client))
-
-    def _import(self, client: ClientId) -> None:
-        self._import_scheduled.remove(client)
-        self._submit(ImportDeferred(client=client))
-
-    def _start_chore(self, effect: Effect, chore: Callable[[], Awaitable[None]]) -> None:
-        """Start work that is not ordered with the effects of any one client."""
-
-        async def run() -> None:
-            await chore()
-
-        self._runtime.call_at(
-            self._clock.now_ns + self._delay_ns(), lambda: self._runtime.start(run(), context=Job(effect))
-        )
-
-    async def _adopt(self, effect: effects.AdoptClients) -> None:
-        self._answer(await self._keeper.adopt(effect))
-        self._ike.report_after_adoption()
-        self._schedule_imports()
-
-    async def _check(self, effect: effects.CheckClients) -> None:
-        self._answer([await self._checker.check(effect)])
-
-    def _answer(self, answers: Iterable[Input]) -> None:
-        for answer in answers:
-            self.process.feed(answer)
-
-    def _delay_ns(self) -> int:
-        return self._random.randrange(_DELAY_MIN_NS, _DELAY_MAX_NS)
+    async def answer(self, answers: Sequence[Input]) -> None:
+        self.process.feed_all(answers)
 
     def _report(self, effect: effects.Report) -> None:
         about = f" {effect.gateway}" if effect.gateway is not None else ""

@@ -28,7 +28,7 @@ from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
 Words = tuple[str, ...]
 
 _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
-_INTERRUPTIONS = ("kill", "charon", "crash", "stall", "fail")
+_INTERRUPTIONS = ("kill", "charon", "crash", "stall", "hang", "fail")
 """What can interrupt a procedure: a failing request, or a fault of the kind with that name."""
 _COPIES_BESIDE_TICKETS = ("0", "1", "2")
 _OFF = "off"
@@ -180,7 +180,7 @@ def _step_time(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
 
 def _interruption(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     procedure = random.choice([name for name in PROCEDURES if name not in ("import", "forward")])
-    step = random.randint(1, PROCEDURES[procedure].steps)
+    step = random.randint(1, PROCEDURES[procedure])
     return ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
 
 
@@ -199,7 +199,7 @@ _REFUSABLE: Mapping[str, Operation] = MappingProxyType(
     {
         "add": Operation.ADD_SAS,
         "numbers": Operation.SET_NUMBERS,
-        "limits": Operation.SET_PACKET_LIMITS,
+        "limits": Operation.REPLACE_SAS,
         "block": Operation.BLOCK_OUTBOUND,
     }
 )
@@ -323,7 +323,7 @@ def draw_forwarding(random: Random, within_ms: int) -> list[Fault]:
 def _perhaps_interrupt(random: Random, procedure: str, within_ms: int) -> list[Fault]:
     if random.random() >= 0.5:
         return []
-    step = random.randint(1, PROCEDURES[procedure].steps)
+    step = random.randint(1, PROCEDURES[procedure])
     words = ("any", procedure, str(step), random.choice(_INTERRUPTIONS))
     return [Fault(random.randrange(within_ms), "interrupt", words, random.randrange(100, 4_000))]
 
@@ -465,6 +465,8 @@ def _refuse(faults: Faults, name: str, words: Words, _: int) -> None:
 def _interrupt(scene: Scene, words: Words, lasts_ns: int) -> None:
     """Arm a fault. Its duration counts from the moment at which it strikes."""
     gateways, procedure, step, kind = words
+    if procedure not in PROCEDURES:
+        raise ValueError(f"the procedure must be one of {', '.join(PROCEDURES)}")
     if kind not in _INTERRUPTIONS:
         raise ValueError(f"the fault must be one of {', '.join(_INTERRUPTIONS)}")
 
@@ -475,9 +477,7 @@ def _interrupt(scene: Scene, words: Words, lasts_ns: int) -> None:
     healed_ns = SECOND_NS + WARM_UP_NS + scene.schedule.healed_ms * MILLISECOND_NS
     scene.faults.interrupt(
         scene.cluster.hosts if gateways == "any" else _names(scene, gateways),
-        Interruption(
-            procedure=PROCEDURES[procedure].effect, step=int(step), strike=None if kind == "fail" else strike
-        ),
+        Interruption(procedure=procedure, step=int(step), strike=None if kind == "fail" else strike),
     )
 
 
@@ -591,6 +591,12 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         # Drawn from a random stream of their own, by `draw_schedule`.
         "steps": FaultKind(weight=0, lasts_ms=(8_000, 13_000), draw=_step_time, inflict=_slow_steps),
         "interrupt": FaultKind(weight=0, lasts_ms=(100, 4_000), draw=_interruption, inflict=_interrupt),
+        "hang": FaultKind(
+            weight=0,
+            lasts_ms=(100, 4_000),
+            draw=_gateway,
+            inflict=_for_a_node(lambda faults, name, _, lasts_ns: faults.stall_ike_daemon(name, lasts_ns)),
+        ),
         "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
         "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),

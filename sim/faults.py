@@ -67,6 +67,20 @@ class Faults:
         self._host(name).start_ike_daemon()
         self._changed()
 
+    def stall_ike_daemon(self, name: str, duration_ns: int) -> None:
+        """The IKE daemon reads nothing for that long, and then works off its sockets."""
+        daemon = self._host(name).ike_daemon
+        if daemon is None:
+            return
+        daemon.stall()
+        self._tell("ike-daemon-stalled", name)
+
+        def resume() -> None:
+            self._tell("ike-daemon-resumed", name)
+            daemon.resume()
+
+        self._cluster.clock.after(duration_ns, resume)
+
     def pause_host(self, name: str, duration_ns: int, *, clock_stands: bool = False) -> None:
         """Stall the whole host for that long.
 

@@ -138,8 +138,8 @@ class Host:
         """Whether the driver tells the core that each service address is in one place (rule R10)."""
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
-        self.note_ike_daemon_restart: Callable[[], None] = lambda: None
-        """Tells that driver of a new IKE daemon."""
+        self.note_ike_daemon: Callable[[inputs.IkeDaemonStarted], None] = lambda _: None
+        """Tells that driver of the IKE daemon."""
 
     def random_stream(self, *purpose: object) -> Random:
         """Return this host's random stream for a purpose."""
@@ -218,6 +218,7 @@ class Host:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None:
             resumed = any(True for _ in self.ike_daemon)
+            self.note_ike_daemon(inputs.IkeDaemonStarted(resumed=resumed))
             process.feed(inputs.IkeDaemonStarted(resumed=resumed))
             # The supervisor's socket has buffered the HA messages about clients that connected meanwhile.
             for known in self.ike_daemon:
@@ -255,7 +256,7 @@ class Host:
         )
         self._broke("ike-daemon-started")
         if self.process is not None:
-            self.note_ike_daemon_restart()
+            self.note_ike_daemon(inputs.IkeDaemonStarted(resumed=False))
             self._feed_soon(inputs.IkeDaemonStarted(resumed=False))
 
     def kill_ike_daemon(self) -> None:

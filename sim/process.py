@@ -1,13 +1,14 @@
 """One instance of the gossipsa daemon: the real core, its input queue and its timer.
 
 Inputs are handled in order. A paused process queues them, up to a limit, and handles them on resuming, before
-its overdue timer, as the real run loop does. A slow process takes a fixed time for each input.
+its overdue timer, as the real run loop does. A slow process takes a fixed time for each input. Otherwise,
+inputs that wait together are handled in one run of the core, except for datagrams.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from random import Random
 from typing import Protocol
 
@@ -19,6 +20,7 @@ from sim.host_clock import HostClock
 from sim.virtual_clock import MICROSECOND_NS, Scheduled, VirtualClock
 
 BACKLOG_MAX = 4096
+_RUN_MAX = 16
 _TIMER_LATENESS_NS = 500 * MICROSECOND_NS
 """A healthy host wakes a process this late at most."""
 
@@ -63,6 +65,8 @@ class Process:
         self._host_clock = host_clock
         self._random = random
         self._carry_out = carry_out
+        self._handle_all = vars(type(core)).get("handle_all")
+        """None for a test's core that intercepts only `handle`."""
         self._paused = False
         self._backlog: deque[Input] = deque()
         self._free_ns = 0
@@ -91,6 +95,11 @@ class Process:
             self._drain()
         else:
             self.dropped += 1
+
+    def feed_all(self, events: Sequence[Input]) -> None:
+        """Pass the results of one batch to the core."""
+        self._backlog.extend(events)
+        self._drain()
 
     def pause(self) -> None:
         """Stops scheduling the process."""
@@ -130,15 +139,25 @@ class Process:
                 if self._draining is None:
                     self._draining = self._clock.at(self._free_ns, self._drain_on)
                 return
-            self._handle(self._backlog.popleft())
+            run = [self._backlog.popleft()]
+            run_max = _RUN_MAX if self._handle_all and not self.handling_ns else 1
+            while self._backlog and len(run) < run_max:
+                if isinstance(run[0], DatagramReceived) or isinstance(self._backlog[0], DatagramReceived):
+                    break
+                run.append(self._backlog.popleft())
+            self._handle(*run)
 
     def _drain_on(self) -> None:
         self._draining = None
         self._drain()
 
-    def _handle(self, event: Input) -> None:
+    def _handle(self, *run: Input) -> None:
         self._free_ns = self._clock.now_ns + self.handling_ns
-        for effect in self.core.handle(event, now_ns=self._host_clock.now_ns):
+        if len(run) > 1 and self._handle_all:
+            effects = self._handle_all(self.core, run, now_ns=self._host_clock.now_ns)
+        else:
+            effects = self.core.handle(run[0], now_ns=self._host_clock.now_ns)
+        for effect in effects:
             self._carry_out(effect)
         self._arm()
 

@@ -105,6 +105,8 @@ class InputRouter:
                 parts.outbox.report("client-lost", client=client, detail=reason)
                 parts.adoption.lost(client, epoch, is_here=True)
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
+                if event.has_spent_numbers:
+                    parts.coordinator.numbers_spent(client, epoch)
                 if self._has_ike_daemon:
                     # Without an IKE daemon every client fails, and that is reported once.
                     parts.outbox.report("client-failed", client=client, detail=reason)

@@ -7,11 +7,12 @@ from itertools import chain
 
 import trio
 
+from gossipsa.backends._reconciler.calls import SAS_AT_ONCE
+from gossipsa.backends._reconciler.live_sas import CreatorLimits
+from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.install.backends import SAS_AT_ONCE, Backends
 from gossipsa.backends.install.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.backends.install.packet_limits import needs_fence
-from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
@@ -42,8 +43,8 @@ class CounterReader:
 
     def __init__(
         self,
-        backends: Backends,
-        numbers: SequenceNumberFence,
+        backends: Reconciler,
+        numbers: CreatorLimits,
         *,
         interval_s: float,
         counts: Counts,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from gossipsa.backends._reconciler.reconciler import HostEffect, Reconciler
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.mesh.renewed_identities import RememberIdentities
 from gossipsa.core.model.effects import (
@@ -34,7 +35,6 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.daemon.installer import SUBMITTED, Installer
 from gossipsa.daemon.single_frames import SingleFrames
 from gossipsa.daemon.state_keeper import StateKeeper
 from gossipsa.daemon.stream_sender import StreamSender
@@ -56,7 +56,7 @@ class EffectDispatch:
         single_frames: SingleFrames,
         prober: IkeProber,
         ike_messages: IkeMessages,
-        installer: Installer,
+        installer: Reconciler,
         counters: CounterReader,
         state: StateKeeper,
         report: Callable[[Report], None],
@@ -129,7 +129,7 @@ class EffectDispatch:
                 case RecheckLinks():
                     self._recheck_links()
                 case _:
-                    assert isinstance(effect, SUBMITTED)
+                    assert isinstance(effect, HostEffect)
                     self._follow(effect)
                     refusal = self._installer.submit(effect)
                     if refusal is not None:

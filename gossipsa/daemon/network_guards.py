@@ -19,7 +19,6 @@ from gossipsa.backends.guards.cover import cover
 from gossipsa.backends.guards.exchange import Exchange
 from gossipsa.backends.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
 from gossipsa.backends.guards.home_networks import HomeNetworks
-from gossipsa.backends.install.backends import Reasons
 from gossipsa.backends.install.client_parts import client_networks
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.prefix import Prefix, host_prefix, prefix_of
@@ -152,9 +151,9 @@ class NetworkGuards:
                         return name
         return None
 
-    async def guard_arriving(self, states: Mapping[ClientId, ClientState]) -> Reasons:
+    async def guard_arriving(self, states: Mapping[ClientId, ClientState]) -> dict[ClientId, str]:
         """Guard the networks of clients that move here. A client with a reason must not be installed."""
-        refused: Reasons = {}
+        refused: dict[ClientId, str] = {}
         needs: dict[ClientId, set[tuple[GatewayName, int]]] = {}
         for client, state in states.items():
             needs[client] = set()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import random
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, closing
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 import msgspec
 import trio
 
+from gossipsa.backends._reconciler.host import Host, Safeguards
+from gossipsa.backends._reconciler.live_sas import CreatorLimits
+from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends._reconciler.reconciler import Reconciler
+from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
 from gossipsa.backends.batches import batches
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
-from gossipsa.backends.install.backends import Backends
-from gossipsa.backends.install.client_checker import ClientChecker
-from gossipsa.backends.install.client_installer import ClientInstaller
-from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
@@ -63,7 +63,6 @@ from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.graceful_restart import Successor
 from gossipsa.daemon.ike_messages import IkeMessages
 from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.daemon.installer import Installer
 from gossipsa.daemon.mesh_questions import MeshQuestions
 from gossipsa.daemon.mesh_watch import watch_mesh
 from gossipsa.daemon.metrics import Family, metric_families, render_text
@@ -128,7 +127,7 @@ class Service:
         log: EventLog,
         counts: Counts,
         more_counts: Callable[[], Mapping[str, int]],
-        successor: Successor | None,
+        successor: Successor | None = None,
         resources: ExitStack,
     ) -> None:
         self._kernel, self._ike = kernel, ike
@@ -182,7 +181,11 @@ class Service:
         )
         resources.callback(self._prober.close)
         self._upkeep = Upkeep(
-            kernel, served=lambda: (record.state for record in self._owned.records()), report=log.report
+            kernel,
+            served=lambda: (record.state for record in self._owned.records()),
+            report=log.report,
+            suspect=lambda ids: self._installer.suspect(ids),  # noqa: PLW0108 - built later
+            unrepaired_clients=lambda: self._installer.unrepaired(),  # noqa: PLW0108 - built later
         )
         self._health = self._build_health_watch(configuration, resources)
         self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
@@ -358,31 +361,31 @@ class Service:
 
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
-        self._backends = backends = Backends(self._kernel, self._ike, announces_own=announces_own)
         # Only the Linux kernel backend has `data_paths`. Without an IKE daemon there is nothing to defer.
         paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "data_paths", None)
-        clients = ClientInstaller(
-            backends,
-            data_paths=paths,
-            report=self._log.report,
-            guards=self._guards,
-            before_removal=self._move_guards.clients_depart,
-        )
-        numbers = SequenceNumberFence(backends, report=self._log.report)
-        self._ike_daemon_seen = trio.Event()
-        self._installer = Installer(
-            clients=clients,
-            keeper=ClientKeeper(backends, clients, report=self._log.report),
-            checker=ClientChecker(backends),
-            numbers=numbers,
-            answer=self._take_answer,
-            ike_daemon_seen=self._ike_daemon_seen,
-            flows_written=self._flows.written,
+        host = Host(
+            self._kernel,
+            self._ike,
+            paths=paths,
+            safeguards=Safeguards(
+                guard_arriving=self._guards.guard_arriving,
+                flows_written=self._flows.written,
+                is_own=self._guards.is_own,
+                guard_own=self._guards.guard_own,
+                guard_departing=self._move_guards.clients_depart,
+            ),
+            runtime=TrioTaskRuntime(),
+            announces_own=announces_own,
             report=self._log.report,
         )
+        self._installer = Reconciler(
+            Loop(host, answer=self._take_answers),
+            repairs=configuration.xfrm is not None and configuration.charon is not None,
+        )
+        self._owned.listen(self._installer.follow)
         self._counters = CounterReader(
-            backends,
-            numbers,
+            self._installer,
+            CreatorLimits(host),
             interval_s=configuration.counters_interval_s,
             counts=self._counts,
             report=self._log.report,
@@ -536,16 +539,13 @@ class Service:
         match event:
             case ClientChanged(client=client, state=state):
                 self._counters.follow(client, state)
-                self._installer.follow(client, state)
             case ClientDeleted(client=client):
                 self._counters.forget(client)
             case IkeDaemonStopped():
                 self._health.ike_daemon_changed(is_up=False)
             case IkeDaemonStarted():
                 self._health.ike_daemon_changed(is_up=True)
-                self._ike_daemon_seen.set()
-                if not event.resumed:
-                    self._backends.ike_daemon_restarted()
+                self._installer.ike_daemon_started(event)
                 self._plugins.charon_started()
                 if self._radius is not None:
                     self._radius.charon_started(resumed=event.resumed)
@@ -562,13 +562,14 @@ class Service:
                 )
             )
 
-    async def _take_answer(self, answer: Input) -> None:
+    async def _take_answers(self, answers: Sequence[Input]) -> None:
         self._progress.look()
-        self._plugins.hear(answer)
-        if isinstance(answer, ClientsAdopted):
-            for client in answer.absent:
-                self._counters.forget(client)
-        await self._loop.inputs.send(answer)
+        for answer in gather(answers):
+            self._plugins.hear(answer)
+            if isinstance(answer, ClientsAdopted):
+                for client in answer.absent:
+                    self._counters.forget(client)
+            await self._loop.inputs.send(answer)
 
     async def _tell(self, event: Input) -> None:
         await self._loop.inputs.send(event)

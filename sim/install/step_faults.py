@@ -5,40 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import NamedTuple
 
-from gossipsa.backends.install.deferred_imports import ImportDeferred
-from gossipsa.core.model import effects
 from gossipsa.ipsec.security_association import ClientState
 
-
-class Procedure(NamedTuple):
-    """A procedure that a schedule can interrupt."""
-
-    effect: type[effects.Effect]
-    steps: int
-    """The most steps that it takes if nothing fails."""
-
-
-PROCEDURES: Mapping[str, Procedure] = MappingProxyType(
-    {
-        "install": Procedure(effects.InstallClient, 7),
-        "forward": Procedure(effects.StartForwarding, 3),
-        "activate": Procedure(effects.ActivateClient, 4),
-        "remove": Procedure(effects.RemoveClient, 6),
-        "restore": Procedure(effects.RestoreClient, 11),
-        "import": Procedure(ImportDeferred, 10),
-        "renumber": Procedure(effects.MoveNumbers, 5),
-    }
+PROCEDURES: Mapping[str, int] = MappingProxyType(
+    {"install": 4, "forward": 2, "activate": 3, "remove": 5, "restore": 10, "import": 9, "renumber": 5}
 )
-"""By the names that schedules use."""
+"""What a schedule can interrupt, each with the most steps that it takes if nothing fails."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Interruption:
     """A fault that waits until a procedure is about to take a certain step. It strikes once."""
 
-    procedure: type[effects.Effect]
+    procedure: str
     step: int
     """Counted from 1."""
     strike: Callable[[str], None] | None

@@ -1,64 +1,74 @@
-"""The gap before each request of a procedure, in which time passes, packets flow and faults strike."""
+"""The gap before each request of the reconciler, in which time passes, packets flow and faults strike."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import dataclass
 from random import Random
 
-from gossipsa.core.model.effects import Effect
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.backends._reconciler.entry import Entry, Forwarding, KernelOnly, Passive, Step, Suspended
+from gossipsa.core.model.effects import ActivateClient
+from gossipsa.identifiers import ClientId
 from sim.host import Host
-from sim.install.runtime import Semaphore, VirtualRuntime
+from sim.install.runtime import VirtualRuntime
+from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS
+
+_DELAY_MIN_NS = 300 * MICROSECOND_NS
+_DELAY_MAX_NS = 8 * MILLISECOND_NS
+_PROCEDURES = {
+    Step.INSTALL: "install",
+    Step.CUT_OFF: "remove",
+    Step.CLEAR: "remove",
+    Step.RENUMBER: "renumber",
+}
+_SECOND_PARTS = (Step.ACTIVATE, Step.CLEAR)
 
 
-class Job:
-    """The progress of the procedures that carry out one effect.
+@dataclass(slots=True)
+class _Job:
+    """A batch in progress."""
 
-    Args:
-        delays: how many of the driver's delays belong to this job.
-        elapsed_delays: released whenever a delay of the job's client ends.
-    """
-
-    def __init__(self, effect: Effect, *, delays: int = 0, elapsed_delays: Semaphore | None = None) -> None:
-        self.effect = effect
-        self.state: ClientState | None = getattr(effect, "state", None)
-        """The client whose traffic is sent between the steps."""
-        self.steps = 0
-        self._delays = delays
-        self._elapsed_delays = elapsed_delays
-
-    async def wait_for_delay(self) -> None:
-        """Wait until the job's next delay has ended, if it has one left."""
-        if self._delays and self._elapsed_delays is not None:
-            self._delays -= 1
-            await self._elapsed_delays.acquire()
+    procedure: str | None
+    entries: Sequence[Entry]
+    requests: int = 0
 
 
 class Steps:
-    """Applies a host's `StepFaults` to the procedures of one process.
-
-    Without such faults it takes no time and draws no random number.
-    """
+    """Lets the batches of one process take time, and applies the host's `StepFaults` to them."""
 
     def __init__(self, host: Host, runtime: VirtualRuntime, *, random: Random) -> None:
         self._host = host
         self._runtime = runtime
         self._random = random
+        self._latest: dict[ClientId, _Job] = {}
+
+    async def begin_batch(self, step: Step, entries: Sequence[Entry]) -> None:
+        """Count the running task's requests. The second part of a procedure continues the first's count."""
+        job = self._runtime.task.context = _Job(_procedure_of(step, entries[0]), entries)
+        first = self._latest.get(entries[0].client)
+        if job.procedure is not None:
+            self._latest.update({entry.client: job for entry in entries})
+        if step in _SECOND_PARTS and first is not None and first.procedure == job.procedure:
+            job.requests = first.requests
+        else:
+            await self.delay()
 
     async def begin(self, request: str) -> bool:
-        """Wait until the running procedure may make its next request. Return False if that has to fail."""
-        job, faults = self._runtime.context, self._host.step_faults
-        if not isinstance(job, Job):
-            return True
-        job.steps += 1
+        """Wait until the running task may make its next request. Return False if that has to fail."""
+        job, faults = self._runtime.task.context, self._host.step_faults
         if faults.step_max_ns:
             await self._runtime.sleep_ns(self._random.randrange(faults.step_max_ns))
-        if faults.send_traffic is not None and job.state is not None:
-            faults.send_traffic(job.state)
+        if not isinstance(job, _Job):
+            return True
+        job.requests += 1
+        if faults.send_traffic is not None:
+            for entry in job.entries:
+                faults.send_traffic(entry.state)
         for fault in faults.interruptions:
-            if fault.has_struck or fault.step != job.steps or not isinstance(job.effect, fault.procedure):
+            if fault.has_struck or (fault.procedure, fault.step) != (job.procedure, job.requests):
                 continue
             fault.has_struck = True
-            self._host.note(f"interrupted {fault.procedure.__name__} before step {job.steps}: {request}")
+            self._host.note(f"interrupted {fault.procedure} before step {fault.step}: {request}")
             if fault.strike is None:
                 self._host.note_failed_request()
                 return False
@@ -67,7 +77,20 @@ class Steps:
             await self._runtime.sleep_ns(0)
         return True
 
+    async def delay(self) -> None:
+        await self._runtime.sleep_ns(self._random.randrange(_DELAY_MIN_NS, _DELAY_MAX_NS))
+
     async def wait_for_import(self) -> None:
         """Wait for the IKE daemon's answer to an import, the one request that always takes time."""
-        if isinstance(job := self._runtime.context, Job):
-            await job.wait_for_delay()
+        await self.delay()
+
+
+def _procedure_of(step: Step, entry: Entry) -> str | None:
+    """Return the name under which schedules interrupt a step."""
+    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Suspended | Passive) else None
+    if step in (Step.HAND_OVER, Step.ACTIVATE) and hand_over is not None:
+        return "restore" if hand_over.restores else "import"
+    if step is Step.FORWARD and isinstance(entry.goal, Forwarding):
+        return "forward"
+    is_activation = entry.order is not None and isinstance(entry.order.effect, ActivateClient)
+    return _PROCEDURES.get(step, "activate" if is_activation else None)

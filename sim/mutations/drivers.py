@@ -1,211 +1,184 @@
-"""Bugs planted in the daemon's install procedures, in the driver and in the client.
-
-A bug in a procedure is a subclass of the daemon's own class that gets one thing wrong. All else is real code.
-"""
+"""Bugs planted around the reconciler, in the driver and in the client. Each gets one thing wrong."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from gossipsa.backends.install.backends import Backends, Reasons
-from gossipsa.backends.install.client_installer import ClientInstaller, States
-from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.client_parts import Pair, blocks_of
-from gossipsa.backends.install.deferred_imports import DeferredImports
-from gossipsa.backends.kernel.backend import UNLIMITED_PACKETS, BlockedTraffic, SetNumbers, SetPacketLimit
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import Step
+from gossipsa.backends.ike_daemon import Answer as IkeAnswer
+from gossipsa.backends.ike_daemon import ImportClient
+from gossipsa.backends.install.client_parts import block_of, outbound_blocks
+from gossipsa.backends.kernel._sa_keys import SaKey
+from gossipsa.backends.kernel.backend import (
+    UNLIMITED_PACKETS,
+    Answer,
+    BlockedTraffic,
+    KernelSa,
+    OutboundBlock,
+)
 from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import ClientActivated, Input
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress
 from sim.client import Client
 from sim.driver import Driver
 from sim.ike_daemon import DaemonSession
 from sim.install.ike_adapter import SimulatedIkeAdapter
+from sim.install.kernel_adapter import SimulatedKernelAdapter
 
-_Fences = tuple[list[SetPacketLimit], list[SetNumbers]]
+_AsUsual = Callable[[], Awaitable[None]]
 
 
-class FromZero(Driver):
+class _WrongNumbers(Driver):
+    wrong: ClassVar[dict[str, object]]
+
+    def carry_out(self, effect: Effect) -> None:
+        if isinstance(effect, effects.InstallClient):
+            effect = replace(effect, numbers=tuple(replace(each, **self.wrong) for each in effect.numbers))
+        super().carry_out(effect)
+
+
+class FromZero(_WrongNumbers):
     """Installs a client with its outbound sequence numbers at zero."""
 
-    class _Installer(ClientInstaller):
-        def _fences(self, effect: effects.InstallClient) -> _Fences:
-            limits, numbers = super()._fences(effect)
-            return limits, [each for each in numbers if each.sent is None]
-
-    installer_class = _Installer
+    wrong: ClassVar = {"sent": 0}
 
 
-class NoFence(Driver):
-    """Sets no hard packet limit."""
+class NoFence(_WrongNumbers):
+    """Sets no packet limit."""
 
-    class _Installer(ClientInstaller):
-        def _fences(self, effect: effects.InstallClient) -> _Fences:
-            limits, numbers = super()._fences(effect)
-            return [replace(each, hard=UNLIMITED_PACKETS) for each in limits], numbers
-
-    installer_class = _Installer
+    wrong: ClassVar = {"packet_limit": UNLIMITED_PACKETS}
 
 
-class NoWindow(Driver):
+class NoWindow(_WrongNumbers):
     """Installs a client with an empty replay window."""
 
-    class _Installer(ClientInstaller):
-        def _fences(self, effect: effects.InstallClient) -> _Fences:
-            limits, numbers = super()._fences(effect)
-            return limits, [each for each in numbers if each.received is None]
-
-    installer_class = _Installer
+    wrong: ClassVar = {"received": 0, "window_bitmap": ()}
 
 
 class NoBlock(Driver):
     """Unblocks a client at the end of its installation, before it has answered."""
 
-    class _Installer(ClientInstaller):
-        async def install(self, batch: Sequence[effects.InstallClient]) -> tuple[Input, ...]:
-            answers = await super().install(batch)
-            await self._backends.unblock([effect.client for effect in batch])
-            return answers
-
-    installer_class = _Installer
-
-
-class LateBlock(Driver):
-    """Blocks traffic one step late: after the IKE daemon has installed SAs that count from zero."""
-
-    class _Backends(Backends):
-        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
-            return {}
-
-    class _Installer(ClientInstaller):
-        async def await_sas(self, states: States) -> Reasons:
-            reasons = await Backends.block(self._backends, blocks_of(states)[0])
-            return reasons | await super().await_sas(states)
-
-    backends_class = _Backends
-    installer_class = _Installer
+    async def perform(self, step: Step, batch: Batch, as_usual: _AsUsual) -> None:
+        await as_usual()
+        if step is Step.INSTALL:
+            await self.reconciled.blocks.remove(Batch(batch))
 
 
 class IgnoresBlockFailure(Driver):
     """Continues with an installation although the kernel refused the block."""
 
-    class _Backends(Backends):
-        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
-            await super().block(blocks)
-            return {}
+    class _Kernel(SimulatedKernelAdapter):
+        async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
+            try:
+                return await super().block_outbound(blocks)
+            except KernelError:
+                return (None,) * len(blocks)
 
-    backends_class = _Backends
+    kernel_adapter_class = _Kernel
 
 
-class AdoptsUnfinishedImports(Driver):
-    """Adopts, and so unblocks, a client whose import was interrupted before its numbers were set."""
-
-    class _Backends(Backends):
-        async def blocked_traffic(self) -> BlockedTraffic:
-            return frozenset()
+class ImportsRealKeys(Driver):
+    """Gives the IKE daemon the real keys, which it installs at sequence number zero."""
 
     class _Adapter(SimulatedIkeAdapter):
-        def _is_unfinished_import(self, known: DaemonSession) -> bool:
-            return False
+        async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[IkeAnswer, ...]:
+            return await super().import_clients([replace(each, with_decoy_keys=False) for each in clients])
 
-    backends_class = _Backends
     ike_adapter_class = _Adapter
 
 
-class ImportsUnblocked(Driver):
-    """Does not block a client that only the kernel carries while the IKE daemon imports it."""
+class LiftsInheritedBlocks(Driver):
+    """Lifts an earlier instance's blocks at once. Its imports had real keys, as in older releases."""
 
-    class _Backends(Backends):
-        async def block(self, blocks: Mapping[ClientId, tuple[Pair, ...]]) -> Reasons:
-            return await super().block({c: pairs for c, pairs in blocks.items() if c not in self._served})
+    class _Kernel(SimulatedKernelAdapter):
+        async def blocked_traffic(self) -> BlockedTraffic:
+            await self.unblock_outbound([*map(block_of, await super().blocked_traffic())])
+            return frozenset()
 
-    backends_class = _Backends
-
-
-class InboundUnblocked(Driver):
-    """Blocks only outbound traffic while the IKE daemon imports a client."""
-
-    class _Backends(Backends):
-        async def block_inbound(self, clients: Iterable[ClientId]) -> Reasons:
-            return {}
-
-    backends_class = _Backends
+    kernel_adapter_class = _Kernel
+    ike_adapter_class = ImportsRealKeys.ike_adapter_class
 
 
-class ResumesAfterFailedImport(Driver):
-    """Unblocks a client whose deferred import has failed, and leaves the IKE daemon's SAs in place."""
+class ContinuesFromSample(Driver):
+    """Continues an SA from a counter that is some thousand packets old."""
 
-    class _Keeper(ClientKeeper):
-        class _Imports(DeferredImports):
-            async def _abandon(self, states: States) -> None:
-                await self._resume(list(states))
+    class _Kernel(SimulatedKernelAdapter):
+        async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+            return tuple(
+                replace(sa, sent=max(0, sa.sent - 10_000)) if isinstance(sa, KernelSa) else sa
+                for sa in await super().withdraw_sas(keys)
+            )
 
-        def __init__(self, backends: Backends, installer: ClientInstaller, **named: Any) -> None:
-            super().__init__(backends, installer, **named)
-            self.deferred = self._Imports(backends, installer, **named)
+    kernel_adapter_class = _Kernel
 
-    keeper_class = _Keeper
+
+async def _pretend(_: SimulatedKernelAdapter, items: Sequence[object]) -> tuple[Answer, ...]:
+    return (None,) * len(items)
+
+
+def _kernel_without(*methods: str) -> type[SimulatedKernelAdapter]:
+    return type("_Kernel", (SimulatedKernelAdapter,), dict.fromkeys(methods, _pretend))
+
+
+class KeepsDecoys(Driver):
+    """Serves an imported client with the IKE daemon's decoy keys."""
+
+    kernel_adapter_class = _kernel_without("replace_sas")
+
+
+class ForgetsWindow(Driver):
+    """Continues an inbound SA with an empty replay window."""
+
+    class _Kernel(SimulatedKernelAdapter):
+        async def withdraw_sas(self, keys: Sequence[SaKey]) -> tuple[KernelSa | Answer, ...]:
+            return tuple(
+                replace(sa, received=0, window_bitmap=()) if isinstance(sa, KernelSa) else sa
+                for sa in await super().withdraw_sas(keys)
+            )
+
+    kernel_adapter_class = _Kernel
 
 
 class Careless(Driver):
     """Deletes the policies for a removed client's addresses even if another connection uses them."""
 
-    class _Backends(Backends):
-        async def forget(self, clients: Iterable[ClientId]) -> tuple[Reasons, tuple[ClientId, ...]]:
-            clients = tuple(clients)
-            reasons, _ = await super().forget(clients)
-            return reasons, clients
-
-        async def delete_policies(self, states: States) -> Reasons:
-            return await self.for_traffic(self.kernel.delete_outbound_policies, blocks_of(states)[0])
-
-    backends_class = _Backends
+    async def perform(self, step: Step, batch: Batch, as_usual: _AsUsual) -> None:
+        await as_usual()
+        for entry in batch if step is Step.CLEAR else ():
+            self.host.kernel.delete_outbound_policies(outbound_blocks(entry.state))
 
 
 class Greedy(Driver):
     """Removes a client from the IKE daemon only. Its SAs and routes stay in the kernel."""
-
-    class _Installer(ClientInstaller):
-        async def cut_off(self, batch: Sequence[effects.RemoveClient]) -> tuple[Input, ...]:
-            return ()
-
-        async def _clear_away(
-            self, states: States, undeleted: Reasons, *, own: Sequence[ClientId] = ()
-        ) -> Reasons:
-            reasons, _ = await self._backends.forget(states)
-            return reasons
 
     class _Adapter(SimulatedIkeAdapter):
         def _drop(self, known: DaemonSession) -> None:
             assert self._host.ike_daemon is not None
             self._host.ike_daemon.forget(known)
 
-    installer_class = _Installer
+    kernel_adapter_class = _kernel_without("withdraw_sas", "delete_routes")
     ike_adapter_class = _Adapter
 
 
 class KeepsRoutes(Driver):
     """Never deletes a client's routes."""
 
-    class _Backends(Backends):
-        async def delete_routes(self, states: States) -> Reasons:
-            for client in states:
-                self.leave(client)
-            return {}
-
-    backends_class = _Backends
+    kernel_adapter_class = _kernel_without("delete_routes")
 
 
 class Rude(Driver):
     """Deletes the IKE_SA of a client that it has just taken over."""
 
-    def _answer(self, answers: Iterable[Input]) -> None:
+    async def answer(self, answers: Sequence[Input]) -> None:
+        await super().answer(answers)
         for answer in answers:
-            super()._answer([answer])
             daemon = self.host.ike_daemon
             if isinstance(answer, ClientActivated) and daemon and (known := daemon.find(answer.client)):
                 known.session.dismiss()

@@ -22,8 +22,10 @@ def _watch_tickets(cluster: Cluster) -> Watcher:
 class Hasty(NoFence):
     """Lets packets out before the keys are replaced."""
 
-    def activate(self, effect: effects.ActivateClient) -> None:
-        super().activate(msgspec.structs.replace(effect, stays_blocked=False))
+    def carry_out(self, effect: effects.Effect) -> None:
+        if isinstance(effect, effects.ActivateClient):
+            effect = msgspec.structs.replace(effect, stays_blocked=False)
+        super().carry_out(effect)
 
 
 PLANTED_BUGS = (

@@ -92,7 +92,7 @@ class WithApplication:
 
     def __init__(self, **arguments: Any) -> None:
         optional = frozenset({OwnedClientChanged, AttachmentChanged})
-        self.core = Gateway(**arguments, optional_effects=optional)
+        self.core = Gateway(**arguments | {"optional_effects": optional})
         self.mirror: dict[ClientId, ClientRecord] = {}
         self.changes: list[OwnedClientChanged] = []
         self.answers: list[AttachmentChanged] = []

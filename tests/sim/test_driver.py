@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model.effects import RemoveClient, RouteClient
+from msgspec.structs import replace
+
+from gossipsa.core.model.effects import InstallClient, RemoveClient, RouteClient
 from gossipsa.identifiers import BootId, ClientId, Epoch
+from gossipsa.ipsec.security_association import IkeSpis
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver
 from sim.virtual_clock import SECOND_NS
@@ -25,11 +28,21 @@ def test_block_stays_until_no_record_of_the_client_needs_it() -> None:
     assert host.ike_daemon is not None
     (known,) = host.ike_daemon
     driver = Driver(host, boot=9)
-    for record in (BEFORE, ANEW):
-        assert driver.block(record, known.state) == (None,)
-    driver.unblock(BEFORE)
-    assert host.kernel.is_blocked(client.inner_address)
-    driver.unblock(ANEW)
+    assert host.process is not None
+    driver.process = host.process
+    epoch, bare = Epoch(1, BootId(bytes(16))), replace(known.state, children=())
+    ike_sa = replace(bare.ike_sa, virtual_addresses=(client.inner_address,))
+    states = {
+        record: replace(bare, ike_sas=(replace(ike_sa, spis=IkeSpis(record[:8], record[8:])),))
+        for record in (BEFORE, ANEW)
+    }
+    for record, state in states.items():
+        driver.carry_out(InstallClient(client=record, epoch=epoch, state=state, numbers=()))
+    for record, state in states.items():
+        cluster.run_for(SECOND_NS // 20)
+        assert host.kernel.is_blocked(client.inner_address)
+        driver.carry_out(RemoveClient(client=record, epoch=epoch, state=state))
+    cluster.run_for(SECOND_NS // 20)
     assert not host.kernel.is_blocked(client.inner_address)
 
 

@@ -1,4 +1,4 @@
-"""The daemon's install procedures keep every invariant, wherever a fault interrupts them."""
+"""The daemon's reconciler keeps every invariant, wherever a fault interrupts it."""
 
 from __future__ import annotations
 
@@ -21,15 +21,19 @@ _CAUSES = {
 _QUICK = {
     ("import", 7, "charon"),
     ("restore", 8, "kill"),
-    ("install", 5, "charon"),
+    ("install", 4, "charon"),
+    ("install", 2, "hang"),
+    ("import", 5, "hang"),
+    ("restore", 8, "fail"),
+    ("renumber", 4, "fail"),
     ("activate", 3, "fail"),
     ("remove", 3, "crash"),
 }
 _CASES = [
     pytest.param(name, step, fault, marks=() if (name, step, fault) in _QUICK else pytest.mark.long)
     for name in _CAUSES
-    for step in range(1, PROCEDURES[name].steps + 1)
-    for fault in ("kill", "charon", "crash", "fail")
+    for step in range(1, PROCEDURES[name] + 1)
+    for fault in ("kill", "charon", "crash", "stall", "hang", "fail")
 ]
 
 
@@ -50,7 +54,7 @@ def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, faul
         "0 interrupt any import 7 kill +3000; 0 defer 1000; 100 crash g1 +4000",
         pytest.param("0 interrupt any restore 8 kill +3000; 100 charon g1 +100", marks=pytest.mark.long),
         pytest.param(
-            "0 service lan; 0 interrupt any install 5 kill +3000; 100 crash g1 +4000",
+            "0 service lan; 0 interrupt any install 4 kill +3000; 100 crash g1 +4000",
             marks=pytest.mark.long,
         ),
     ],

@@ -56,6 +56,7 @@ class Coordinator(FailoverComponent):
         self._announcer = announcer
         self._is_leaving = False
         turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
+        self._numbers = numbers
         self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
@@ -376,6 +377,12 @@ class Coordinator(FailoverComponent):
             self._notices.close_windows(attempt.owner, update)
         if attempt.epoch == epoch:
             self._contexts.fire(context, Event.REMOVED, now_ns=now_ns)
+
+    def numbers_spent(self, client: ClientId, epoch: Epoch) -> None:
+        """Give up the numbers of a failed installation, so that the retry takes a fresh range."""
+        context = self._in_flight(client, epoch)
+        if context is not None and context.attempt.record is not None:
+            self._numbers.spend(context.attempt, context.attempt.record)
 
     def failed(self, client: ClientId, epoch: Epoch, reason: str, *, now_ns: int) -> bool:
         """Handle a failed effect, which may belong to a takeover.

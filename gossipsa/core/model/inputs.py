@@ -169,6 +169,8 @@ class ClientFailed(Input, frozen=True):
     """Safe to log: it contains no key material."""
     counters: tuple[SaCounters, ...] = ()
     """The sequence numbers of SAs that were briefly in the kernel."""
+    has_spent_numbers: bool = False
+    """True if the installation's numbers may have reached the kernel, and no SA shows them unused."""
 
 
 class ClientLost(Input, frozen=True):

@@ -1,0 +1,11 @@
+"""Makes the kernel and the IKE daemon hold the clients that the core wants on this host.
+
+Each client has one `entry`, with a goal and a phase. `orders` turns the core's effects into goals, `plan`
+names the next safe step, and `loop` runs the steps in batches. `reconciler` is the driver's interface.
+
+- Steps: `arrival`, `hand_over`, `removal`, `requests` and `repair`.
+- What the steps share: `host`, `calls`, `blocks`, `routes` and `numbers`.
+- After a restart of gossipsa: `leftovers` and `adoption`.
+
+The daemon and the simulator both run this package, so it uses the event loop only through `runtime`.
+"""

@@ -1,0 +1,184 @@
+"""The steps of a takeover: install the SAs under a block, let traffic flow, and activate the IKE_SA."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import (
+    Absent,
+    Active,
+    Entry,
+    HandOver,
+    KernelOnly,
+    Passive,
+    Staged,
+    Step,
+    Unknown,
+)
+from gossipsa.backends._reconciler.host import Host, as_import
+from gossipsa.backends._reconciler.plan import may_unblock
+from gossipsa.backends.ike_daemon import ActivateIkeSa
+from gossipsa.backends.install.client_parts import Pair, blocks_of, client_routes
+from gossipsa.backends.kernel.data_paths import DataPaths, NotInstalledError
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientRestored
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import ClientId
+
+
+async def install(host: Host, batch: Batch) -> None:
+    """Block the clients, and put their SAs into the kernel. A client that fails is removed again."""
+    traffic, unblockable = blocks_of(batch.states())
+    for entry in batch:
+        batch.fail(entry, _lacks_numbers(entry) or unblockable.get(entry.client))
+    _refuse_in_use(host, batch, traffic)
+    # Before the SAs: with them, the kernel decrypts and forwards the clients' packets.
+    unguarded = await host.safeguards.guard_arriving(batch.states())
+    for entry in batch:
+        batch.fail(entry, unguarded.get(entry.client))
+    await host.blocks.add(batch)
+    # The block spares the traffic of served clients, and the peer can reconnect here at any time.
+    _refuse_in_use(host, batch, traffic)
+
+    direct = batch.where(lambda entry: _may_bypass_ike_daemon(host, entry))
+    occupied = batch.where(lambda entry: isinstance(entry.phase, Unknown) or host.leftovers.of(entry.state))
+    touched = set(batch)
+    for entry in touched:
+        entry.phase = Unknown()
+    await host.withdraw(occupied)
+    if host.paths is not None:
+        await _install_directly(host, host.paths, direct)
+    await _import(host, batch.where(lambda entry: isinstance(entry.phase, Unknown)))
+    _refuse_in_use(host, batch, traffic)
+    for entry, reason in batch.failures():
+        entry.fail_order(reason)
+        host.abandon(entry, Unknown() if entry in touched else entry.phase)
+
+
+async def forward(host: Host, batch: Batch) -> None:
+    """Update the routes, then lift the block. Without its route, a packet might match no SA."""
+    await host.safeguards.flows_written([entry.client for entry in batch if host.blocks.has(entry)])
+    routed = Batch(entry for entry in batch if entry.has_stale_routes)
+    await host.routes.add(routed.where(lambda entry: not isinstance(entry.goal, Absent)))
+    await host.routes.delete(routed.where(lambda entry: isinstance(entry.goal, Absent)))
+    for entry in routed:
+        entry.has_stale_routes = False
+    await _report_refused_routes(host, routed)
+    # A refused route stops traffic only if it would otherwise bypass the SAs' interface.
+    unrouted = batch.where(lambda e: e.has_stale_routes and host.blocks.has(e) and e.goal != Absent())
+    await host.calls.kernel(unrouted, host.kernel.check_routes, lambda entry: client_routes(entry.state))
+    unblocked = batch.where(lambda entry: may_unblock(entry, host.blocks))
+    await host.blocks.remove(unblocked)
+    host.report_failures("unblock-refused", unblocked, once_for=Step.FORWARD)
+    for entry, reason in unblocked.failures():
+        entry.fail_order(reason)
+    batch.errors.update(routed.errors)
+
+
+async def activate(host: Host, batch: Batch) -> None:
+    """Let the IKE daemon answer the clients, and pass it the requests that it has missed.
+
+    The core repeats a failed activation, because only it knows whether the message ID is still right.
+    """
+    asked = Batch(batch)
+    await host.calls.ike(asked, host.ike.activate_clients, _activation)
+    for entry in batch:
+        assert isinstance(entry.phase, Passive)
+        client, hand_over, error = entry.client, entry.phase.hand_over, asked.errors.get(entry)
+        entry.phase = Active(entry.phase.imported_by)
+        if hand_over is None:
+            if error is not None:
+                entry.fail_order(str(error))
+            continue
+        if hand_over.restores is not None:
+            host.answers.append(ClientRestored(client=client, epoch=hand_over.restores))
+        elif error is None:
+            host.answers.append(ClientImported(client=client))
+        if error is not None:
+            host.report(Report(event="activation-failed", client=client, detail=str(error)))
+            host.answers.append(ClientLeftPassive(client=client))
+        elif host.paths is not None:
+            # If this fails, the client retransmits.
+            with suppress(KernelError):
+                for request in hand_over.requests:
+                    await host.paths.redeliver(request)
+
+
+def _activation(entry: Entry) -> ActivateIkeSa:
+    ike_sa = entry.state.ike_sa
+    return ActivateIkeSa(
+        client=entry.client, message_id_initiator=ike_sa.message_id_initiator, ike_sa=ike_sa.spis
+    )
+
+
+def _goal(entry: Entry) -> Staged:
+    assert isinstance(entry.goal, Staged)
+    return entry.goal
+
+
+def _lacks_numbers(entry: Entry) -> str | None:
+    offered = {each.outbound_spi for each in _goal(entry).numbers if each.sent <= each.packet_limit}
+    for child in entry.state.children:
+        if child.outbound_spi not in offered:
+            return f"no sequence numbers are available for SPI {child.outbound_spi:08x}"
+    return None
+
+
+def _refuse_in_use(host: Host, batch: Batch, traffic: Mapping[ClientId, tuple[Pair, ...]]) -> None:
+    for entry in batch:
+        for pair in () if _goal(entry).is_beside else traffic[entry.client]:
+            if host.served.user_of(pair, besides=entry.client) is not None:
+                batch.fail(entry, f"in-use: another connection on this gateway uses {pair[0]}")
+
+
+def _may_bypass_ike_daemon(host: Host, entry: Entry) -> bool:
+    """False if the client shares its policies, needs a rekey first, or may be known to the IKE daemon."""
+    goal, history = _goal(entry), entry.history
+    if isinstance(entry.phase, Unknown) or history.has_unconfirmed_import or goal.is_beside:
+        return False
+    return all(map(history.can_send, goal.numbers)) and not host.blocks.awaits_earlier_imports(entry)
+
+
+async def _install_directly(host: Host, paths: DataPaths, batch: Batch) -> None:
+    """An import costs the IKE daemon milliseconds. Installing the same SAs directly costs microseconds."""
+    batch = batch.where(lambda entry: paths.covers(entry.state))
+    # A client that the IKE daemon would refuse later must fail now, so that another standby takes it.
+    await host.calls.ike(batch, host.ike.check_clients, as_import)
+    await host.calls.kernel(batch, paths.add, lambda e: [e.history.take(e.state, _goal(e).numbers)])
+    for entry in batch.all:
+        if entry not in batch.errors:
+            entry.phase = KernelOnly(HandOver())
+        elif isinstance(batch.errors[entry], NotInstalledError):
+            entry.history.note_unsent()
+            del batch.errors[entry]
+
+
+async def _import(host: Host, batch: Batch) -> None:
+    imported_by = host.ike_restarts
+    await host.import_decoys(batch)
+    # Routes can be checked only now, because the SAs determine the interface.
+    await host.calls.kernel(batch, host.kernel.check_routes, lambda entry: client_routes(entry.state))
+    await host.write_keys(batch, lambda entry: _goal(entry).numbers)
+    for entry in batch:
+        entry.phase = Passive(imported_by)
+        # The core itself replaces the keys for which it has offered no numbers.
+        offered = {each.outbound_spi for each in _goal(entry).numbers if each.sent < each.packet_limit}
+        entry.unusable = tuple(spi for spi in entry.unusable if spi in offered)
+    if host.paths is not None and batch:
+        # If this fails, the IKE daemon installs the next clients too.
+        with suppress(KernelError):
+            await host.calls.in_time(host.paths.learn([entry.state for entry in batch]))
+
+
+async def _report_refused_routes(host: Host, routed: Batch) -> None:
+    """A refusal is expected if the route's SAs are gone: a rekeyed CHILD_SA outlives its outbound SA."""
+    active = Batch(entry for entry in routed.errors if isinstance(entry.phase, Active))
+    present = (await host.calls.read(active)).keys()
+    refused = Batch(routed.all)
+    refused.errors.update(routed.errors)
+    for entry in active:
+        if any(route.carriers and present.isdisjoint(route.carriers) for route in client_routes(entry.state)):
+            del refused.errors[entry]
+    host.report_failures("route-refused", refused, once_for=Step.FORWARD)

@@ -1,0 +1,160 @@
+"""The step that gives the IKE daemon a client that only the kernel carries: after a takeover that bypassed
+the daemon, or after the daemon has restarted.
+
+The IKE daemon cannot install an SA that exists. So the client is blocked, its SAs are deleted, and the
+IKE daemon's decoys are replaced with SAs that continue their numbers. The client has no traffic meanwhile, so
+few are suspended at a time, and none while an earlier one is still waiting.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from gossipsa.backends._reconciler.arrival import forward
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import (
+    Active,
+    Entry,
+    HandOver,
+    KernelOnly,
+    Passive,
+    Serving,
+    Suspended,
+    Unknown,
+)
+from gossipsa.backends._reconciler.host import Host, as_import
+from gossipsa.backends._reconciler.numbers import remaining_numbers
+from gossipsa.backends._reconciler.repair import is_replaced
+from gossipsa.backends.install.client_parts import inbound_id, outbound_blocks, sa_ids
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import ClientLost, ClientNotImported
+from gossipsa.errors import IkeDaemonUnavailableError
+
+BATCH_MAX = 32
+"""These clients share one activation, whose cost grows with the number of the IKE daemon's clients."""
+REFUSED_MAX_S = 60.0
+"""How long a client that has traffic is retried. A restarted IKE daemon may load its connections late."""
+SUSPENDED_MAX_S = 10.0
+FAILURES_MAX = 3
+"""A client without traffic is released after that time, or after this many imports were refused."""
+_PAUSE_S = 0.07
+"""The interruption of traffic that the size of a group aims at."""
+_POSTPONED = IkeDaemonUnavailableError("the import of another client has not succeeded yet")
+
+
+class HandOvers:
+    def __init__(self) -> None:
+        self._group_size = 2
+
+    async def __call__(self, host: Host, batch: Batch) -> None:
+        if host.table.suspended:
+            batch.where(lambda entry: isinstance(entry.phase, KernelOnly)).fail_all(_POSTPONED)
+        await host.calls.ike(batch, host.ike.await_configured, as_import)
+        await host.calls.ike(batch, host.ike.check_clients, as_import)
+        for entry in batch:
+            # The import would replace the policies of the peer's newer connection.
+            if not _progress(entry).restores and any(each.phase == Active() for each in host.rivals(entry)):
+                _give_up(host, batch, entry, "in-use: the client has reconnected to this gateway")
+        waiting = list(batch)
+        while waiting:
+            some, waiting = waiting[: self._group_size], waiting[self._group_size :]
+            began_s = host.runtime.now_s()
+            await _replace_sas(host, batch.where(some.__contains__))
+            if any(isinstance(entry.phase, Suspended) for entry in some):
+                batch.where(waiting.__contains__).fail_all(_POSTPONED)
+                break
+            fitting = int(len(some) * _PAUSE_S / max(host.runtime.now_s() - began_s, 1e-6))
+            self._group_size = max(1, min(fitting, 2 * self._group_size, BATCH_MAX))
+        for entry, reason in batch.failures():
+            _note_failure(host, batch, entry, reason)
+
+
+async def _replace_sas(host: Host, group: Batch) -> None:
+    await _suspend(host, group.where(lambda entry: isinstance(entry.phase, KernelOnly)))
+    orphaned = group.where(lambda entry: _has_orphaned_policies(host, entry))
+    await host.calls.kernel(
+        orphaned, host.kernel.delete_outbound_policies, lambda e: outbound_blocks(e.state)
+    )
+    suspended = list(group)
+    final = await host.withdraw(group)
+    for entry in suspended:
+        _suspended(entry).final.update({each: final[each] for each in sa_ids(entry.state) if each in final})
+    imported_by, tried = host.ike_restarts, group.where(bool)
+    await host.import_decoys(group)
+    await host.write_keys(group, lambda entry: remaining_numbers(entry.state, _suspended(entry).final))
+    for entry in group:
+        entry.phase = Passive(imported_by, _progress(entry))
+        if entry.goal == Serving(stays_blocked=True):
+            # The core is already replacing these keys.
+            entry.unusable = ()
+    resumed = [entry for entry in group.all if isinstance(entry.phase, Passive | KernelOnly)]
+    await forward(host, Batch(resumed))
+    await host.blocks.set_inbound(Batch(filter(host.blocks.has, resumed)), blocked=False)
+    host.report_failures("import-failed", tried)
+    await host.calls.ike_items(host.ike.forget_clients, [entry.client for entry, _ in tried.failures()])
+
+
+async def _suspend(host: Host, group: Batch) -> None:
+    """Stop traffic in both directions, and leave out the CHILD_SAs that have ended."""
+    await host.blocks.add(group)
+    await host.blocks.set_inbound(group, blocked=True)
+    sas = await host.calls.read(group)
+    for entry in group:
+        state, progress = entry.state, _progress(entry)
+        children = [child for child in state.children if not is_replaced(state, child, sas)]
+        if progress.restores:
+            # The IKE daemon may have deleted a CHILD_SA, or the whole session, before it ended.
+            children = [child for child in children if inbound_id(state, child) in sas]
+        entry.phase = Suspended(progress, host.runtime.now_s())
+        if state.children and not children:
+            _give_up(host, group, entry, "the kernel no longer has a usable SA for the client")
+        elif len(children) < len(state.children):
+            entry.former_sas += sa_ids(state)
+            entry.state = replace(state, children=tuple(children))
+
+
+def _has_orphaned_policies(host: Host, entry: Entry) -> bool:
+    """True if a dead IKE daemon's policies are in the way. A record without CHILD_SAs brings no new ones."""
+    if not _progress(entry).restores or not entry.state.children:
+        return False
+    return not any(isinstance(rival.phase, Passive | Active) for rival in host.rivals(entry))
+
+
+def _note_failure(host: Host, batch: Batch, entry: Entry, reason: str) -> None:
+    phase, now_s = entry.phase, host.runtime.now_s()
+    is_refused = not isinstance(batch.errors[entry], IkeDaemonUnavailableError)
+    if isinstance(phase, Suspended):
+        phase.failures += is_refused
+        if phase.failures >= FAILURES_MAX or now_s - phase.since_s >= SUSPENDED_MAX_S:
+            _give_up(host, batch, entry, reason)
+    elif isinstance(phase, KernelOnly) and is_refused:
+        if phase.hand_over.refused_since_s is None:
+            # mark: refused-hand-over-retried
+            phase.hand_over.refused_since_s = now_s
+            host.report(Report(event="import-failed", client=entry.client, detail=reason))
+        elif now_s - phase.hand_over.refused_since_s >= REFUSED_MAX_S:
+            _give_up(host, batch, entry, reason)
+
+
+def _give_up(host: Host, batch: Batch, entry: Entry, reason: str) -> None:
+    """Have the core release the client. SAs that still work stay until a replica can take it over."""
+    client, epoch = entry.client, _progress(entry).restores
+    batch.fail(entry, reason)
+    if epoch is None:
+        host.answers.append(ClientNotImported(client=client, reason=reason))
+    else:
+        host.answers.append(ClientLost(client=client, epoch=epoch, reason=reason))
+    if host.blocks.has(entry) or isinstance(entry.phase, Suspended):
+        host.abandon(entry, Unknown())
+    else:
+        entry.phase = Unknown()
+
+
+def _progress(entry: Entry) -> HandOver:
+    assert isinstance(entry.phase, KernelOnly | Suspended)
+    return entry.phase.hand_over
+
+
+def _suspended(entry: Entry) -> Suspended:
+    assert isinstance(entry.phase, Suspended)
+    return entry.phase

@@ -1,0 +1,161 @@
+"""What the steps work on, and the two operations that several of them need: deleting SAs, and importing."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from gossipsa.backends._reconciler.blocks import Blocks
+from gossipsa.backends._reconciler.calls import Batch, Calls, known_keys
+from gossipsa.backends._reconciler.entry import Absent, Entry, Phase, Step
+from gossipsa.backends._reconciler.leftovers import Leftovers
+from gossipsa.backends._reconciler.routes import Routes
+from gossipsa.backends._reconciler.runtime import TaskRuntime
+from gossipsa.backends._reconciler.table import Table
+from gossipsa.backends.ike_daemon import IkeDaemon, ImportClient
+from gossipsa.backends.install.client_parts import Sas, counters_in, sa_ids, traffic_pairs
+from gossipsa.backends.install.served_clients import ServedClients
+from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey, keyed_sas
+from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
+from gossipsa.backends.kernel.data_paths import DataPaths
+from gossipsa.core.model.effects import OutboundNumbers, Report
+from gossipsa.core.model.inputs import Input
+from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState
+
+States = Mapping[ClientId, ClientState]
+
+_SAS_WAIT_S = 1.0
+"""How long to wait for the next imported SA to appear in the kernel."""
+_SAS_POLL_S = 0.02
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Safeguards:
+    """The parts of the driver that must act before a client's traffic starts or its policies go."""
+
+    guard_arriving: Callable[[States], Awaitable[Mapping[ClientId, str]]]
+    """Guards the networks of clients that move here. Returns why some must not be installed."""
+    flows_written: Callable[[list[ClientId]], Awaitable[None]]
+    """Returns once the clients' connection tracking entries are in the kernel."""
+    is_own: Callable[[ClientState], bool]
+    """Tells whether a client's networks belong to this gateway."""
+    guard_own: Callable[[], Awaitable[None]]
+    """Guards this gateway's own client networks, because one of its clients moves away."""
+    guard_departing: Callable[[States], Awaitable[None]]
+    """Guards the outer traffic of clients that are blocked and still have their policies."""
+
+
+class Host:
+    """The kernel and the IKE daemon, and what this instance has put there.
+
+    Args:
+        paths: None if the IKE daemon installs every client itself.
+        announces_own: see `Routes`.
+
+    Attributes:
+        served: the clients whose traffic is never blocked or unrouted for another client's sake.
+        answers: the inputs that the loop has yet to pass to the core.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        ike: IkeDaemon,
+        *,
+        paths: DataPaths | None,
+        safeguards: Safeguards,
+        runtime: TaskRuntime,
+        announces_own: bool,
+        report: Callable[[Report], None],
+    ) -> None:
+        self.kernel, self.ike, self.paths = kernel, ike, paths
+        self.safeguards, self.runtime, self.report = safeguards, runtime, report
+        self.calls = Calls(kernel, runtime)
+        self.table = Table()
+        self.served = ServedClients()
+        self.blocks = Blocks(kernel, runtime, self.served, self.table.entries)
+        self.routes = Routes(kernel, self.calls, announces_own=announces_own)
+        self.leftovers = Leftovers()
+        self.ike_restarts = 0
+        self.answers: list[Input] = []
+
+    def report_failures(self, event: str, batch: Batch, *, once_for: Step | None = None) -> None:
+        """Report each client that has failed; with `once_for`, not again when that step is retried."""
+        for entry, reason in batch.failures():
+            if once_for is None or not entry.failures(once_for):
+                self.report(Report(event=event, client=entry.client, detail=reason))
+
+    def rivals(self, entry: Entry) -> list[Entry]:
+        """Return served clients whose traffic overlaps this one's, such as the peer's next connection."""
+        users = [self.served.user_of(pair, besides=entry.client) for pair in traffic_pairs(entry.state)]
+        return [self.table.entries[user] for user in users if user is not None]
+
+    def abandon(self, entry: Entry, phase: Phase) -> None:
+        """Have a client removed from the host."""
+        entry.goal, entry.phase, entry.moves, entry.unusable = Absent(), phase, (), ()
+        entry.retries.clear()
+        self.served.leave(entry.client)
+
+    async def withdraw(self, batch: Batch) -> Sas:
+        """Delete all SAs that could carry the clients' traffic. Return the final states of the real ones."""
+        final: dict[SaId, KernelSa] = {}
+
+        async def withdraw_sas(keys: Sequence[SaKey]) -> tuple[Answer, ...]:
+            answers = await self.kernel.withdraw_sas(keys)
+            final.update({each.id: each for each in answers if isinstance(each, KernelSa)})
+            return tuple(None if isinstance(each, KernelSa) else each for each in answers)
+
+        def others(entry: Entry) -> list[SaId]:
+            ids = dict.fromkeys((*sa_ids(entry.state), *entry.former_sas, *self.leftovers.of(entry.state)))
+            withdrawn = {key.id for key in keys[entry]}
+            return [sa_id for sa_id in ids if sa_id not in withdrawn]
+
+        keys = {entry: known_keys(entry.state) for entry in batch}
+        await self.calls.kernel(batch, withdraw_sas, keys.__getitem__, retry=True)
+        for entry in keys:
+            entry.history.note_final(entry.state, final)
+            if entry.order is not None:
+                entry.order.counters = counters_in(final, entry.state) or entry.order.counters
+        await self.calls.kernel(batch, self.kernel.delete_sas, others, retry=True)
+        for entry in batch:
+            self.leftovers.forget(self.leftovers.of(entry.state))
+            entry.former_sas = ()
+        return final
+
+    async def import_decoys(self, batch: Batch) -> None:
+        """Let the IKE daemon install blocked clients with random keys, and wait for their SAs."""
+        entries = list(batch)
+        await self.calls.ike(batch, self.ike.import_clients, as_import)
+        missing, progress_s = batch.where(bool), self.runtime.now_s()
+        while missing:
+            present = (await self.calls.read(missing)).keys()
+            left = {entry for entry in missing if not present >= set(sa_ids(entry.state))}
+            if len(left) < len(missing.all):
+                progress_s = self.runtime.now_s()
+            elif self.runtime.now_s() - progress_s >= _SAS_WAIT_S:
+                missing.fail_all("the IKE daemon did not install the client's SAs; see its log")
+            if missing := missing.where(left.__contains__):
+                await self.runtime.sleep(_SAS_POLL_S)
+        for entry in entries:
+            entry.history.has_unconfirmed_import = entry in batch.errors
+
+    async def write_keys(self, batch: Batch, offers: Callable[[Entry], tuple[OutboundNumbers, ...]]) -> None:
+        """Replace the decoys. This spends the offered numbers, whatever the kernel answers."""
+
+        def keyed(entry: Entry) -> list[KeyedSa]:
+            usable = {offer.outbound_spi for offer in offers(entry) if entry.history.can_send(offer)}
+            entry.unusable = tuple(
+                c.outbound_spi for c in entry.state.children if c.outbound_spi not in usable
+            )
+            entry.retries.pop(Step.REPLACE_KEYS, None)
+            # An SA whose end is unknown may have moved already, and have used its new range too.
+            entry.moves = tuple(move for move in entry.moves if move.outbound_spi in usable)
+            path = entry.history.take(entry.state, offers(entry))
+            return keyed_sas(entry.state, path.limits, path.numbers)
+
+        await self.calls.kernel(batch, self.kernel.replace_sas, keyed)
+
+
+def as_import(entry: Entry) -> ImportClient:
+    return ImportClient(client=entry.client, state=entry.state, with_decoy_keys=True)

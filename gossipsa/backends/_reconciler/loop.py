@@ -1,0 +1,247 @@
+"""The loop: plans each client that has changed, and runs the planned steps in batches.
+
+Different steps run side by side, so that deleting SAs or lifting a block never waits for the IKE daemon.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from collections import Counter, OrderedDict
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import count
+
+from gossipsa.backends._reconciler import (
+    arrival,
+    hand_over,
+    live_sas,
+    orders,
+    plan,
+    removal,
+    repair,
+    requests,
+)
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import Empty, Entry, Retry, Step
+from gossipsa.backends._reconciler.host import Host
+from gossipsa.backends._reconciler.runtime import Nursery, Signal
+from gossipsa.core.model.effects import ActivateClient, InstallClient, StartForwarding
+from gossipsa.core.model.inputs import Input
+
+BATCH_MAX = dict.fromkeys(Step, 256) | {
+    Step.INSTALL: 64,
+    Step.FORWARD: 128,
+    Step.HAND_OVER: hand_over.BATCH_MAX,
+    Step.REKEY: 64,
+    Step.REPLACE_KEYS: 16,
+    Step.INSPECT: 1024,
+}
+_FIRST_INSTALLS = 4
+"""The first batch is small, so that its clients are redirected early. Each further one is twice as large."""
+_ACTIVATION_DELAY_S = 1.0
+"""How long activations yield to clients without traffic. Clients retransmit IKE requests after seconds."""
+_READY_PER_STAGED = 4
+"""They stop waiting for redirected clients once this many are ready for each, because some never answer."""
+_ARRIVALS = (InstallClient, StartForwarding, ActivateClient)
+
+
+@dataclass(slots=True)
+class _Queue:
+    step: Step
+    can_wait: bool
+    entries: OrderedDict[Entry, None] = field(default_factory=OrderedDict)
+    since_s: float = 0.0
+    """When the queue was last empty."""
+
+
+class Loop:
+    """Runs the steps for the clients of a host.
+
+    Args:
+        answer: passes inputs to the core; may block.
+
+    Attributes:
+        progress: notified after each batch.
+        unanswered: the number of effects that are not finished.
+    """
+
+    quiet_s = 0.25
+    """Hand-overs that can wait begin once no client has arrived for this long."""
+    hand_over_wait_s = 30.0
+    """They wait no longer than this, because only the IKE daemon follows a client's NAT mapping."""
+
+    def __init__(self, host: Host, *, answer: Callable[[Sequence[Input]], Awaitable[None]]) -> None:
+        self.host = host
+        self.answer = answer
+        self.progress = Signal(host.runtime)
+        self.unanswered = 0
+        self._steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
+            Step.INSTALL: arrival.install,
+            Step.FORWARD: arrival.forward,
+            Step.ACTIVATE: arrival.activate,
+            Step.HAND_OVER: hand_over.HandOvers(),
+            Step.CUT_OFF: removal.cut_off,
+            Step.CLEAR: removal.clear,
+            Step.RENUMBER: live_sas.renumber,
+            Step.CLOSE_WINDOW: live_sas.close_windows,
+            Step.SET_MESSAGE_ID: requests.set_message_ids,
+            Step.EXPECT_REQUEST: requests.expect_requests,
+            Step.REKEY: requests.rekey,
+            Step.INSPECT: repair.inspect,
+            Step.REPLACE_KEYS: repair.replace_keys,
+        }
+        self._queues = {(step, waits): _Queue(step, waits) for step in Step for waits in (False, True)}
+        self._queued: dict[Entry, _Queue] = {}
+        self._running: Counter[Step] = Counter()
+        self._timers: list[tuple[float, int, Entry]] = []
+        self._serials = count()
+        self._changed = Signal(host.runtime)
+        self._has_started = False
+        self._install_size = _FIRST_INSTALLS
+        self._arrived_s = -math.inf
+
+    def waiting(self) -> int:
+        """Return how much work is in progress or due now, roughly in clients."""
+        queued = len(self._queued) - len(self._queues[Step.HAND_OVER, True].entries)
+        return max(self.unanswered, queued + self._running.total()) + len(self.host.answers)
+
+    def submit(self, entry: Entry, effect: orders.ClientEffect) -> None:
+        entry.backlog.append(effect)
+        self.unanswered += 1
+        self.replan(entry)
+
+    def postpone(self, entry: Entry, step: Step, delay_s: float, *, failures: int) -> None:
+        due_s = self.host.runtime.now_s() + delay_s
+        entry.retries[step] = Retry(failures, due_s)
+        heapq.heappush(self._timers, (due_s, next(self._serials), entry))
+        self._changed.notify()
+
+    def retry_now(self) -> None:
+        """Plan the clients again that may have been waiting for the IKE daemon."""
+        for entry in tuple(self.host.table.entries.values()):
+            if entry.retries or self.host.blocks.has(entry):
+                for step in (Step.HAND_OVER, Step.CUT_OFF, Step.CLEAR):
+                    entry.retries.pop(step, None)
+                self.replan(entry)
+
+    def replan(self, entry: Entry) -> None:
+        """Answer a client's finished effects, accept its next one, and queue it for its next step."""
+        host = self.host
+        if entry.running or not self._has_started or host.table.entries.get(entry.client) is not entry:
+            return
+        while True:
+            if entry.order is None and entry.backlog:
+                orders.accept(host, entry, entry.backlog.pop(0))
+            step = self._next_step(entry)
+            if entry.order is None or plan.delays_answer(entry, step):
+                break
+            order, entry.order = entry.order, None
+            self.unanswered -= 1
+            if isinstance(order.effect, _ARRIVALS):
+                self._arrived_s = host.runtime.now_s()
+            if (answer := orders.answer(host, entry, order)) is not None:
+                host.answers.append(answer)
+            if not entry.backlog:
+                break
+        self._enqueue(entry, None if step is None else self._queues[step, plan.can_wait(entry, step)])
+        host.table.refresh(entry)
+        is_gone = step is None and isinstance(entry.phase, Empty)
+        if is_gone and not entry.has_stale_routes and not host.blocks.has(entry):
+            host.table.close(entry)
+        self._changed.notify()
+
+    async def run(self, nursery: Nursery) -> None:
+        host, runtime = self.host, self.host.runtime
+        self._has_started = True
+        for entry in tuple(host.table.entries.values()):
+            self.replan(entry)
+        while True:
+            while self._timers and self._timers[0][0] <= runtime.now_s():
+                self.replan(heapq.heappop(self._timers)[2])
+            wake_s = self._timers[0][0] if self._timers else math.inf
+            for queue in self._queues.values():
+                while queue.entries and self._has_room(queue.step):
+                    if (due_s := self._due_s(queue)) > runtime.now_s():
+                        wake_s = min(wake_s, due_s)
+                        break
+                    nursery.start_soon(partial(self._run_batch, queue.step, self._take(queue)))
+            if host.answers:
+                answers = host.answers[:]
+                await self.answer(answers)
+                del host.answers[: len(answers)]
+                continue
+            self.progress.notify()
+            with runtime.move_on_at(wake_s):
+                await self._changed.wait()
+
+    async def perform(self, step: Step, batch: Batch) -> None:
+        await self._steps[step](self.host, batch)
+
+    def _next_step(self, entry: Entry) -> Step | None:
+        for step in plan.steps_for(entry, self.host.blocks):
+            if step not in entry.retries or entry.retries[step].due_s <= self.host.runtime.now_s():
+                return step
+        return None
+
+    def _enqueue(self, entry: Entry, queue: _Queue | None) -> None:
+        if self._queued.get(entry) is queue:
+            return
+        if entry in self._queued:
+            del self._queued.pop(entry).entries[entry]
+        if queue is not None:
+            if not queue.entries:
+                queue.since_s = self.host.runtime.now_s()
+            queue.entries[entry] = None
+            self._queued[entry] = queue
+
+    def _has_room(self, step: Step) -> bool:
+        if step in (Step.ACTIVATE, Step.HAND_OVER):
+            # An activation occupies the IKE daemon, which would prolong the pause of suspended clients.
+            return not self._running[Step.ACTIVATE] and not self._running[Step.HAND_OVER]
+        # The IKE daemon imports one batch while the kernel gets the keys of the previous one.
+        return self._running[step] < (2 if step is Step.INSTALL else 1)
+
+    @property
+    def _is_installing(self) -> bool:
+        return bool(self._running[Step.INSTALL] or self._queues[Step.INSTALL, False].entries)
+
+    def _due_s(self, queue: _Queue) -> float:
+        if not queue.can_wait:
+            return -math.inf
+        if queue.step is Step.HAND_OVER:
+            return min(
+                max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.hand_over_wait_s
+            )
+        is_early = self._is_installing or len(self.host.table.staged) * _READY_PER_STAGED > len(queue.entries)
+        return queue.since_s + _ACTIVATION_DELAY_S if is_early else -math.inf
+
+    def _take(self, queue: _Queue) -> Batch:
+        size = BATCH_MAX[queue.step]
+        if queue.step is Step.INSTALL:
+            size, self._install_size = self._install_size, min(2 * self._install_size, size)
+        batch = Batch(queue.entries.popitem(last=False)[0] for _ in range(min(size, len(queue.entries))))
+        for entry in batch.all:
+            del self._queued[entry]
+            entry.running = queue.step
+        self._running[queue.step] += 1
+        return batch
+
+    async def _run_batch(self, step: Step, batch: Batch) -> None:
+        # Every call of a step has a time limit.
+        with self.host.runtime.shielded():
+            await self.perform(step, batch)
+        self._running[step] -= 1
+        for entry in batch.all:
+            entry.running = None
+            if entry.order is not None and entry.order.request is step:
+                entry.order.request = None
+            elif entry in batch.errors:
+                failures = entry.failures(step) + 1
+                self.postpone(entry, step, plan.retry_delay_s(step, failures), failures=failures)
+            elif not (step is Step.INSPECT and entry.is_suspect):
+                entry.retries.pop(step, None)
+            self.replan(entry)
+        if not self._is_installing:
+            self._install_size = _FIRST_INSTALLS

@@ -1,0 +1,100 @@
+"""The steps for CHILD_SAs that carry no traffic, because an SA is gone or has no numbers.
+
+Nothing shows how far a missing SA had counted, so the repair is always a rekey. It is only requested from
+the IKE daemon, which refuses it for a session that an operator or the client has ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from gossipsa.backends._reconciler.calls import Batch
+from gossipsa.backends._reconciler.entry import Entry, Step
+from gossipsa.backends._reconciler.host import Host
+from gossipsa.backends._reconciler.plan import REKEYS_MAX
+from gossipsa.backends._reconciler.requests import ask_each
+from gossipsa.backends.install.client_parts import Sas, children_in, outbound_id
+from gossipsa.core.model.effects import Report
+from gossipsa.errors import KernelError
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ipsec.security_association import ChildSa, ClientState
+
+GRACE_S = 0.3
+"""The IKE daemon deletes SAs itself, and reports why within this time."""
+UNREPAIRED = (
+    "a CHILD_SA has no usable SA in the kernel, and no rekey has replaced it; see charon's log, or end the "
+    "session with `swanctl --terminate` so that the client reconnects"
+)
+
+
+async def inspect(host: Host, batch: Batch) -> None:
+    """Find the CHILD_SAs that have lost an SA."""
+    for entry in batch:
+        entry.is_suspect = False
+    spis = {sa_id.spi for sa_id in await host.calls.read(batch)}
+    if damaged := batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable)):
+        try:
+            # The IKE daemon may have moved an SA to an address that it has not reported yet.
+            spis = {sa_id.spi for sa_id in await host.calls.sas()}
+        except KernelError as error:
+            damaged.fail_all(error)
+    for entry in damaged:
+        entry.unusable = tuple(dict.fromkeys((*entry.unusable, *_lost(entry.state, spis))))
+    for entry in batch.errors:
+        entry.is_suspect = True
+
+
+async def replace_keys(host: Host, batch: Batch) -> None:
+    """Request the rekeys. The step counts as failed, and so is repeated, until `note_rekeys` sees them."""
+
+    async def ask(entry: Entry) -> None:
+        if entry.failures(Step.REPLACE_KEYS) == REKEYS_MAX:
+            host.report(Report(event="repair-failed", client=entry.client, detail=UNREPAIRED))
+            return
+        replace = host.ike.delete_child if refuses_child_rekeys(entry.state.ike_sa) else host.ike.rekey_child
+        for child in entry.state.children:
+            # mark: unusable-child-rekeyed
+            if child.outbound_spi in entry.unusable:
+                await replace(entry.client, child)
+
+    await ask_each(host, batch, ask)
+    host.report_failures("rekey-refused", batch, once_for=Step.REPLACE_KEYS)
+    batch.fail_all(UNREPAIRED)
+
+
+def note_rekeys(host: Host, entry: Entry) -> None:
+    """Forget the unusable CHILD_SAs that are gone or have a successor."""
+    state, unusable = entry.state, entry.unusable
+    if not unusable or not state.children:
+        return
+    entry.unusable = tuple(
+        child.outbound_spi
+        for child in state.children
+        if child.outbound_spi in unusable
+        and all(each.outbound_spi in unusable for each in _successors(state, child))
+    )
+    if not entry.unusable and entry.retries.pop(Step.REPLACE_KEYS, None) is not None:
+        detail = "a CHILD_SA had no usable SA in the kernel, and was replaced"
+        host.report(Report(event="host-repaired", client=entry.client, detail=detail))
+
+
+def is_replaced(state: ClientState, child: ChildSa, sas: Sas) -> bool:
+    """True after a completed rekey. charon keeps the old inbound SA for some seconds, for late packets."""
+    return outbound_id(state, child) not in sas and any(
+        successor in children_in(sas, state) for successor in _successors(state, child)
+    )
+
+
+def _traffic(child: ChildSa) -> object:
+    return child.name, child.local_selectors, child.remote_selectors
+
+
+def _successors(state: ClientState, child: ChildSa) -> list[ChildSa]:
+    later = state.children[state.children.index(child) + 1 :]
+    return [each for each in later if _traffic(each) == _traffic(child)]
+
+
+def _lost(state: ClientState, spis: Container[int]) -> list[int]:
+    """During a rekey, either CHILD_SA may lack an SA. Return the newest of those of which none is whole."""
+    whole = {_traffic(c) for c in state.children if c.inbound_spi in spis and c.outbound_spi in spis}
+    return [*{_traffic(c): c.outbound_spi for c in state.children if _traffic(c) not in whole}.values()]

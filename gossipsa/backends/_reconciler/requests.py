@@ -1,0 +1,90 @@
+"""The steps that pass one of the core's requests to the IKE daemon. The core repeats them if necessary."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+import trio
+
+from gossipsa.backends._reconciler.calls import TIMEOUT_S, Batch
+from gossipsa.backends._reconciler.entry import Active, Entry
+from gossipsa.backends._reconciler.host import Host
+from gossipsa.backends.ike_daemon import ActivateIkeSa
+from gossipsa.backends.install.client_parts import inbound_id
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.core.model.effects import ActivateClient, Effect, ExpectRequest, RekeyChild, RekeyIkeSa
+from gossipsa.errors import GossipsaError
+from gossipsa.ipsec.security_association import ChildSa
+
+E = TypeVar("E", bound=Effect)
+
+NOT_HELD = "the IKE daemon does not have the client"
+
+
+def effect_of(entry: Entry, kind: type[E]) -> E:
+    assert entry.order is not None
+    assert isinstance(entry.order.effect, kind)
+    return entry.order.effect
+
+
+async def set_message_ids(host: Host, batch: Batch) -> None:
+    def activation(entry: Entry) -> ActivateIkeSa:
+        effect = effect_of(entry, ActivateClient)
+        message_id, spis = effect.message_id_initiator, effect.state.ike_sa.spis
+        return ActivateIkeSa(client=entry.client, message_id_initiator=message_id, ike_sa=spis)
+
+    await host.calls.ike(_held(batch), host.ike.activate_clients, activation)
+    for entry, reason in batch.failures():
+        entry.fail_order(reason)
+
+
+async def expect_requests(host: Host, batch: Batch) -> None:
+    await host.calls.ike(_held(batch), host.ike.expect_requests, lambda e: effect_of(e, ExpectRequest))
+    host.report_failures("request-unexpected", batch)
+
+
+async def rekey(host: Host, batch: Batch) -> None:
+    """Rekey CHILD_SAs by a soft expiry in the kernel, which is cheap. Ask the IKE daemon for the rest."""
+    ike = host.ike
+
+    def expiring(entry: Entry) -> list[SaId]:
+        effect = effect_of(entry, Effect)
+        if not ike.heeds_expiry or not isinstance(effect, RekeyChild) or effect.by_deletion:
+            return []
+        return [inbound_id(effect.state, child) for child in _children(effect)]
+
+    async def ask(entry: Entry) -> None:
+        match effect := effect_of(entry, Effect):
+            case RekeyChild():
+                for child in _children(effect):
+                    await (ike.delete_child if effect.by_deletion else ike.rekey_child)(entry.client, child)
+            case RekeyIkeSa():
+                await ike.rekey_ike_sa(entry.client)
+            case _:
+                await ike.rekey_unknown_children(entry.client)
+
+    expired = Batch(filter(expiring, _held(batch)))
+    await host.calls.kernel(expired, host.kernel.expire_softly, expiring)
+    done = set(expired)
+    await ask_each(host, batch.where(lambda entry: entry not in done), ask)
+    host.report_failures("rekey-refused", batch)
+
+
+async def ask_each(host: Host, batch: Batch, ask: Callable[[Entry], Awaitable[None]]) -> None:
+    """Make requests that the IKE daemon takes only for one client at a time."""
+    for entry in batch:
+        try:
+            with host.runtime.fail_after(TIMEOUT_S):
+                await ask(entry)
+        except (GossipsaError, trio.TooSlowError) as error:
+            batch.fail(entry, str(error) or "the IKE daemon did not answer in time")
+
+
+def _held(batch: Batch) -> Batch:
+    batch.where(lambda entry: not isinstance(entry.phase, Active)).fail_all(NOT_HELD)
+    return batch
+
+
+def _children(effect: RekeyChild) -> list[ChildSa]:
+    return [child for child in effect.state.children if child.outbound_spi == effect.outbound_spi]

@@ -1,0 +1,112 @@
+"""The routes to clients. Two connections of one peer share theirs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from gossipsa.backends._reconciler.calls import Batch, Calls
+from gossipsa.backends._reconciler.entry import Entry
+from gossipsa.backends.install.client_parts import client_routes
+from gossipsa.backends.install.shared_use import SharedUse
+from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination, Kernel
+from gossipsa.identifiers import ClientId
+
+
+@dataclass(slots=True)
+class _Routed:
+    is_ours: bool
+    """False if the gateway's own configuration routes the client."""
+    generation: int = 0
+    routes: tuple[ClientRoute, ...] = ()
+
+
+class Routes:
+    """Adds and deletes routes.
+
+    Args:
+        announces_own: also add routes for clients that connected here, not only for those that moved here.
+
+    Attributes:
+        inherited: the generations of the routes that an earlier instance left.
+    """
+
+    def __init__(self, kernel: Kernel, calls: Calls, *, announces_own: bool) -> None:
+        self._kernel = kernel
+        self._calls = calls
+        self._announces_own = announces_own
+        self._clients: dict[ClientId, _Routed] = {}
+        self._destinations: SharedUse[Destination] = SharedUse()
+        self.inherited: dict[Destination, int] = {}
+
+    def want(self, entry: Entry, generation: int, *, has_moved: bool) -> None:
+        """Have a client routed. Its generation never falls."""
+        routed = self._clients.setdefault(entry.client, _Routed(self._announces_own))
+        routed.is_ours |= has_moved
+        routed.generation = max(generation, routed.generation)
+        entry.has_stale_routes = True
+
+    def generation_of(self, client: ClientId) -> int:
+        return self._clients[client].generation if client in self._clients else 0
+
+    def is_outdated(self, entry: Entry) -> bool:
+        """Tell whether the routes no longer match the SAs, which may be bound to another interface now."""
+        routed = self._clients.get(entry.client)
+        return routed is not None and routed.is_ours and routed.routes != client_routes(entry.state)
+
+    async def add(self, batch: Batch) -> None:
+        """Add the clients' routes, and delete those that they no longer need."""
+        kernel, calls, entries = self._kernel, self._calls, list(batch)
+        outdated = {entry: self._update(entry) for entry in entries}
+        await calls.kernel(batch, kernel.add_routes, self._ranked, retry=True)
+        rest = Batch(entries)
+        await calls.kernel(rest, kernel.delete_routes, lambda e: self._unused(outdated[e]), retry=True)
+        await calls.kernel(rest, kernel.end_departures, lambda entry: self._destinations.of(entry.client))
+        for entry, reason in rest.failures():
+            batch.fail(entry, reason)
+
+    async def delete(self, batch: Batch) -> None:
+        """Delete the clients' routes, unless another client has their addresses now."""
+        await self._calls.kernel(batch, self._kernel.delete_routes, self._release, retry=True)
+
+    async def delete_unused(self) -> list[Answer]:
+        """Delete the routes that no client needs. Raises KernelError."""
+        unused = self._unused(await self._calls.in_time(self._kernel.routes()))
+        return await self._calls.kernel_items(self._kernel.delete_routes, unused, retry=True)
+
+    def _unused(self, destinations: tuple[Destination, ...]) -> list[Destination]:
+        return [each for each in destinations if each not in self._destinations]
+
+    def _update(self, entry: Entry) -> tuple[Destination, ...]:
+        routed, routes = self._clients[entry.client], client_routes(entry.state)
+        released = self._destinations.release(entry.client)
+        self._destinations.take(entry.client, [route.destination for route in routes])
+        for route in routes if self.inherited else ():
+            if route.destination in self.inherited:
+                # The record may have been lost in the restart. A former owner's route must not win again.
+                self.want(entry, self.inherited[route.destination], has_moved=True)
+        routed.routes = routes if routed.is_ours else ()
+        return released if routed.is_ours else ()
+
+    def _ranked(self, entry: Entry) -> list[ClientRoute]:
+        """Return a client's routes, each with the highest generation among the clients that share it."""
+        users = self._destinations.users_of
+        return [
+            replace(route, generation=max(map(self.generation_of, users(route.destination))) or None)
+            for route in self._clients[entry.client].routes
+        ]
+
+    def _release(self, entry: Entry) -> tuple[Destination, ...]:
+        client, generation = entry.client, self.generation_of(entry.client)
+        self._clients.pop(client, None)
+        # An earlier instance may have added routes that this one did not record.
+        self._destinations.take(client, (route.destination for route in client_routes(entry.state)))
+        destinations, unused = self._destinations.of(client), self._destinations.release(client)
+        for destination in destinations:
+            # The route keeps its metric, so the clients that remain take over its generation.
+            for other in self._destinations.users_of(destination):
+                self._clients[other].generation = max(generation, self.generation_of(other))
+        for destination in unused:
+            self.inherited.pop(destination, None)
+        return unused

@@ -1,0 +1,82 @@
+"""The entries of all clients, with indexes that are derived from their goals and phases."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+
+from gossipsa.backends._reconciler.entry import Entry, Forwarding, KernelOnly, Serving, Staged, Suspended
+from gossipsa.backends._reconciler.numbers import KeyHistory
+from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
+
+_HISTORIES_MAX = 32_768
+"""How many removed clients are remembered. The core gives up every range that it has allowed to send."""
+
+
+class Table:
+    """Only `refresh` writes the indexes.
+
+    Attributes:
+        staged: the clients that have no traffic yet.
+        unconfirmed: the clients that have not answered yet.
+        not_imported: the served clients that the IKE daemon lacks.
+        suspended: those of them that have no traffic.
+        unusable: the clients that are waiting for a rekey.
+    """
+
+    def __init__(self) -> None:
+        self.entries: dict[ClientId, Entry] = {}
+        self.staged: set[Entry] = set()
+        self.unconfirmed: set[Entry] = set()
+        self.not_imported: set[Entry] = set()
+        self.suspended: set[Entry] = set()
+        self.unusable: set[Entry] = set()
+        self.by_sa: dict[SaId, Entry] = {}
+        self.by_ike_sa: dict[IkeSpis, Entry] = {}
+        self._indexed: dict[Entry, tuple[ClientState, tuple[SaId, ...]]] = {}
+        self._histories: OrderedDict[ClientId, KeyHistory] = OrderedDict()
+
+    def open(self, client: ClientId, state: ClientState) -> Entry:
+        entry = self.entries[client] = Entry(client, state, self._histories.pop(client, KeyHistory()))
+        return entry
+
+    def close(self, entry: Entry) -> None:
+        del self.entries[entry.client]
+        self._unindex(entry)
+        if entry.history != KeyHistory():
+            self._histories[entry.client] = entry.history
+            if len(self._histories) > _HISTORIES_MAX:
+                self._histories.popitem(last=False)
+
+    def refresh(self, entry: Entry) -> None:
+        goal, phase = type(entry.goal), type(entry.phase)
+        for index, belongs in (
+            (self.staged, goal is Staged and entry.order is None),
+            (self.unconfirmed, goal is Staged or goal is Forwarding),
+            (self.not_imported, goal is Serving and (phase is KernelOnly or phase is Suspended)),
+            (self.suspended, phase is Suspended),
+            (self.unusable, bool(entry.unusable)),
+        ):
+            if belongs:
+                index.add(entry)
+            else:
+                index.discard(entry)
+        known = self._indexed.get(entry)
+        if known is None or known[0] is not entry.state or (goal is Serving) != bool(known[1]):
+            self._unindex(entry)
+            ids = sa_ids(entry.state) if goal is Serving else ()
+            self._indexed[entry] = (entry.state, ids)
+            self.by_sa.update(dict.fromkeys(ids, entry))
+            self.by_ike_sa[entry.state.ike_sa.spis] = entry
+
+    def _unindex(self, entry: Entry) -> None:
+        if entry in self._indexed:
+            state, ids = self._indexed.pop(entry)
+            # One connection can have two client IDs for a moment.
+            if self.by_ike_sa.get(state.ike_sa.spis) is entry:
+                del self.by_ike_sa[state.ike_sa.spis]
+            for sa_id in ids:
+                if self.by_sa.get(sa_id) is entry:
+                    del self.by_sa[sa_id]
