@@ -199,7 +199,7 @@ _REFUSABLE: Mapping[str, Operation] = MappingProxyType(
     {
         "add": Operation.ADD_SAS,
         "numbers": Operation.SET_NUMBERS,
-        "limits": Operation.REPLACE_SAS,
+        "limits": Operation.SET_PACKET_LIMITS,
         "block": Operation.BLOCK_OUTBOUND,
     }
 )

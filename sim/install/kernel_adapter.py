@@ -33,6 +33,9 @@ R = TypeVar("R")
 def ask_kernel(host: Host, operation: Operation, call: Callable[[Sequence[T]], R], items: Sequence[T]) -> R:
     """Call the host's kernel, which first refuses as many items as `refuse` faults have ordered."""
     refusals = host.refusals.get(operation)
+    if operation is Operation.REPLACE_SAS:
+        # This message sets numbers and limits too.
+        refusals = host.refusals.get(Operation.SET_NUMBERS) or host.refusals.get(Operation.SET_PACKET_LIMITS)
     for _ in items:
         if refusals:
             host.kernel.refuse_next(operation, refusals.popleft())
