@@ -21,13 +21,13 @@ import msgspec
 import trio
 from rich.table import Table
 
+from gossipsa.backends._reconciler.entry import Step
+from gossipsa.backends._reconciler.loop import BATCH_MAX
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemonStarted, ImportClient
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model.effects import RemoveClient
 from gossipsa.daemon import batch_size
-from gossipsa.daemon.installer import BATCH_MAX, TOLD_AT_ONCE_MAX
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState, Identity
 from tests.backends.strongswan import real_charon
@@ -154,7 +154,7 @@ async def _timed(
 
 
 async def _take_over(charon: Charon, clients: Sequence[ImportClient]) -> None:
-    async for activated in in_turns(clients, TOLD_AT_ONCE_MAX):
+    async for activated in in_turns(clients, BATCH_MAX[Step.ACTIVATE]):
         async for imported in in_turns(activated, batch_size.MOST):
             _demand_done(await charon.import_clients(imported))
         activations = [ActivateIkeSa(client=each.client, message_id_initiator=1) for each in activated]
@@ -168,7 +168,7 @@ async def _adopt(charon: Charon, clients: Sequence[ImportClient]) -> None:
 
 
 async def _forget(charon: Charon, clients: Sequence[ImportClient]) -> None:
-    async for some in in_turns(clients, BATCH_MAX[RemoveClient]):
+    async for some in in_turns(clients, BATCH_MAX[Step.CLEAR]):
         _demand_done(await charon.forget_clients([each.client for each in some]))
 
 

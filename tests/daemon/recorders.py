@@ -14,11 +14,6 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import Answer as IkeAnswer
 from gossipsa.backends.ike_daemon import ExpectRequest, ImportClient
-from gossipsa.backends.install.backends import Backends
-from gossipsa.backends.install.client_installer import ClientInstaller
-from gossipsa.backends.install.client_keeper import ClientKeeper
-from gossipsa.backends.install.client_parts import inbound_id, outbound_id
-from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
@@ -36,8 +31,7 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.backends.kernel.memory_sad import MemorySad
-from gossipsa.core.model.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient, Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, KernelError
 from gossipsa.identifiers import CLIENT_ID_BYTES, BootId, ClientId, Endpoint, Epoch, IpAddress
 from gossipsa.ipsec.security_association import ClientState
@@ -312,53 +306,3 @@ class RecordingIke(DirectInstall):
         if name in self.refuses:
             return (IkeDaemonError(f"told to refuse {name}"),) * len(items)
         return await call(items)
-
-
-class Bench:
-    """Everything that carries out effects on clients, and what it did.
-
-    Args:
-        kernel: of an earlier bench, to come after it as a daemon that was started again.
-        announces_own: the operator wants routes for clients that connected here.
-    """
-
-    def __init__(self, kernel: RecordingKernel | None = None, *, announces_own: bool = False) -> None:
-        self.kernel = kernel or RecordingKernel()
-        self.sad = self.kernel.sad
-        self.ike = RecordingIke(self.kernel)
-        self.reports: list[Report] = []
-        self.backends = Backends(self.kernel, self.ike, announces_own=announces_own)
-        self.installer = ClientInstaller(self.backends, report=self.reports.append)
-        self.keeper = ClientKeeper(self.backends, self.installer, report=self.reports.append)
-        self.numbers = SequenceNumberFence(self.backends, report=self.reports.append)
-
-    async def activate(self, *batch: ActivateClient) -> tuple[Input, ...]:
-        """Both parts of an activation."""
-        await self.installer.let_through(batch)
-        return await self.installer.activate(batch)
-
-    async def remove(self, *batch: RemoveClient) -> tuple[Input, ...]:
-        """Both parts of a removal."""
-        await self.installer.cut_off(batch)
-        return await self.installer.remove(batch)
-
-    def client(self, seed: int) -> tuple[ClientId, ClientState]:
-        """A client to whom there is always something to send."""
-        client, state = make_client(seed)
-        self.kernel.destinations.extend(state.ike_sa.virtual_addresses)
-        return client, state
-
-    def outbound(self, state: ClientState) -> KernelSa:
-        return self._find(outbound_id(state, state.children[0]))
-
-    def inbound(self, state: ClientState) -> KernelSa:
-        return self._find(inbound_id(state, state.children[0]))
-
-    def escaped(self, state: ClientState) -> list[int]:
-        """Sequence numbers that got out to the client."""
-        (address,) = state.ike_sa.virtual_addresses
-        return self.kernel.escaped.get(address, [])
-
-    def _find(self, sa_id: SaId) -> KernelSa:
-        (found,) = [sa for sa in self.sad.sas() if sa.id == sa_id]
-        return found

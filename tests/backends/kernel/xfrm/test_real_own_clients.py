@@ -1,34 +1,46 @@
 """A real kernel keeps the SAs of a client that connected here as they are, whatever gossipsa does."""
 
-from gossipsa.backends.install.backends import Backends
-from gossipsa.backends.install.client_installer import ClientInstaller
-from gossipsa.backends.install.client_keeper import ClientKeeper
+import trio
+
+from gossipsa.backends._reconciler.live_sas import CreatorLimits
+from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends.install.client_parts import outbound_id
 from gossipsa.backends.install.packet_limits import CREATOR_LAST
-from gossipsa.backends.install.sequence_number_fence import SequenceNumberFence
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.model.effects import AdoptClients, Report
+from gossipsa.core.model.inputs import IkeDaemonStarted
 from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.counts import Counts
 from tests.backends.kernel.rigs import XfrmRig, find, run
+from tests.backends.reconciler.bench import make_host
 from tests.daemon.recorders import make_client
 
 
-async def test_nothing_is_written_before_numbers_come_near_those_of_others(real_rig: XfrmRig) -> None:
+async def test_nothing_is_written_before_numbers_come_near_those_of_others(
+    real_rig: XfrmRig, nursery: trio.Nursery
+) -> None:
     kernel = real_rig.kernel
     ike = DirectInstall(kernel)
     client, state = make_client(1)
     await ike.offer(client, state)
     reports: list[Report] = []
-    backends = Backends(kernel, ike)
-    keeper = ClientKeeper(backends, ClientInstaller(backends, report=reports.append), report=reports.append)
-    numbers = SequenceNumberFence(backends, report=reports.append)
-    reader = CounterReader(backends, numbers, interval_s=1.0, counts=Counts(), report=reports.append)
+    answer, answers = trio.open_memory_channel(1)
+    host = make_host(kernel, ike, reports.append)
+    reconciler = Reconciler(Loop(host, answer=answer.send), repairs=True)
+    reconciler.ike_daemon_started(IkeDaemonStarted(resumed=False))
+    nursery.start_soon(reconciler.run)
+    reader = CounterReader(
+        reconciler, CreatorLimits(host), interval_s=1.0, counts=Counts(), report=reports.append
+    )
     before = run("ip -s xfrm state")
     assert "soft (INF)(packets), hard (INF)(packets)" in before
 
-    await keeper.adopt(AdoptClients(clients=((client, state),)))
+    reconciler.submit(AdoptClients(clients=((client, state),)))
+    (adopted,) = await answers.receive()
+    assert adopted.clients == (client,)
+    await reconciler.idle()
     reader.follow(client, state)
     for _ in range(3):
         await reader.read()

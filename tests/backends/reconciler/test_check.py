@@ -1,19 +1,23 @@
-"""What a gateway says of clients that it may have to take over."""
+"""What a gateway reports of clients that it may have to take over."""
+
+from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-import msgspec
+from msgspec.structs import replace
 
-from gossipsa.backends.install.client_checker import ClientChecker
-from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.effects import (
+    CheckClients,
+)
 from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from tests.daemon.recorders import Bench, make_client
+from tests.backends.reconciler.bench import Bench
+from tests.daemon.recorders import (
+    make_client,
+)
 
 
-async def test_each_client_is_answered_for_by_whoever_refuses_it_first() -> None:
-    bench = Bench()
-    checker = ClientChecker(bench.backends)
+async def test_each_client_is_answered_for_by_whoever_refuses_it_first(bench: Bench, autojump_clock) -> None:
     (fit, state), (unfit, other), (wide, everything) = (make_client(seed) for seed in (1, 2, 3))
     whole = TrafficSelector(
         protocol=0,
@@ -23,11 +27,11 @@ async def test_each_client_is_answered_for_by_whoever_refuses_it_first() -> None
         end=IPv4Address("255.255.255.255"),
     )
     (child,) = everything.children
-    child = msgspec.structs.replace(child, local_selectors=(whole,), remote_selectors=(whole,))
-    everything = msgspec.structs.replace(everything, children=(child,))
+    child = replace(child, local_selectors=(whole,), remote_selectors=(whole,))
+    everything = replace(everything, children=(child,))
     bench.ike.unfit[unfit] = IkeDaemonError("no-connection: nobody knows it")
 
-    checked = await checker.check(CheckClients(clients=((fit, state), (unfit, other), (wide, everything))))
+    (checked,) = await bench.do(CheckClients(clients=((fit, state), (unfit, other), (wide, everything))))
 
     assert dict(checked.reasons) == {
         fit: "",
@@ -37,9 +41,8 @@ async def test_each_client_is_answered_for_by_whoever_refuses_it_first() -> None
     }
 
 
-async def test_nothing_is_said_for_an_ike_daemon_that_cannot_be_asked() -> None:
-    bench = Bench()
+async def test_nothing_is_said_for_an_ike_daemon_that_cannot_be_asked(bench: Bench, autojump_clock) -> None:
     client, state = make_client(1)
     bench.ike.unfit[client] = IkeDaemonUnavailableError("it is not there")
-    checked = await ClientChecker(bench.backends).check(CheckClients(clients=((client, state),)))
+    (checked,) = await bench.do(CheckClients(clients=((client, state),)))
     assert checked.reasons == ()

@@ -1,10 +1,15 @@
+"""Reading the kernel's counters, and limiting the keys that this gateway negotiated."""
+
 from __future__ import annotations
 
 import errno
 
-import msgspec
+from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import outbound_id
+from gossipsa.backends._reconciler.live_sas import CreatorLimits
+from gossipsa.backends.install.client_parts import (
+    outbound_id,
+)
 from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
@@ -18,28 +23,32 @@ from gossipsa.daemon.counters import CounterReader
 from gossipsa.daemon.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import ClientState
-from tests.daemon.recorders import FIRST, Bench, activate_of, install_of
+from tests.backends.reconciler.bench import Bench
+from tests.daemon.recorders import (
+    FIRST,
+    activate_of,
+    install_of,
+)
 
 NEAR = 2**28
 
 
 def _reader(bench: Bench, counts: Counts | None = None) -> CounterReader:
     return CounterReader(
-        bench.backends,
-        bench.numbers,
+        bench.reconciler,
+        CreatorLimits(bench.host),
         interval_s=1.0,
         counts=counts or Counts(),
         report=bench.reports.append,
     )
 
 
-async def test_only_what_changed_is_told() -> None:
-    bench = Bench()
+async def test_only_what_changed_is_told(bench: Bench, autojump_clock) -> None:
     reader = _reader(bench)
     busy, idle = bench.client(1), bench.client(2)
     for client in (busy, idle):
-        await bench.installer.install([install_of(*client)])
-        await bench.activate(activate_of(*client))
+        await bench.do(install_of(*client))
+        await bench.do(activate_of(*client))
         reader.follow(*client)
     bench.kernel.destinations.clear()
     first = await reader.read()
@@ -54,11 +63,10 @@ async def test_only_what_changed_is_told() -> None:
     assert third == []
 
 
-async def test_forgotten_client_is_not_read() -> None:
-    bench = Bench()
+async def test_forgotten_client_is_not_read(bench: Bench, autojump_clock) -> None:
     reader = _reader(bench)
     client, state = bench.client(1)
-    await bench.installer.install([install_of(client, state)])
+    await bench.do(install_of(client, state))
     reader.follow(client, state)
     reader.forget(client)
 
@@ -74,8 +82,7 @@ async def _negotiated_here(bench: Bench, seed: int = 1) -> tuple[CounterReader, 
     return reader, state
 
 
-async def test_nothing_is_written_to_sas_that_were_negotiated_here() -> None:
-    bench = Bench()
+async def test_nothing_is_written_to_sas_that_were_negotiated_here(bench: Bench, autojump_clock) -> None:
     reader, _ = await _negotiated_here(bench)
     bench.kernel.destinations.clear()
     before = bench.sad.sas()
@@ -86,8 +93,9 @@ async def test_nothing_is_written_to_sas_that_were_negotiated_here() -> None:
     assert bench.kernel.calls == []
 
 
-async def test_creators_key_is_fenced_when_its_numbers_come_near_those_of_others() -> None:
-    bench = Bench()
+async def test_creators_key_is_fenced_when_its_numbers_come_near_those_of_others(
+    bench: Bench, autojump_clock
+) -> None:
     reader, state = await _negotiated_here(bench)
     sa_id = outbound_id(state, state.children[0])
     bench.sad.set_numbers([SetNumbers(id=sa_id, sent=NEAR - 1000)])
@@ -106,8 +114,7 @@ async def test_creators_key_is_fenced_when_its_numbers_come_near_those_of_others
     assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
-async def test_key_that_is_beyond_its_numbers_has_until_its_rekey() -> None:
-    bench = Bench()
+async def test_key_that_is_beyond_its_numbers_has_until_its_rekey(bench: Bench, autojump_clock) -> None:
     reader, state = await _negotiated_here(bench)
     sa_id = outbound_id(state, state.children[0])
     bench.sad.set_numbers([SetNumbers(id=sa_id, sent=2**30 + 5)])
@@ -119,8 +126,7 @@ async def test_key_that_is_beyond_its_numbers_has_until_its_rekey() -> None:
     assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
-async def test_lower_limits_of_the_ike_daemon_stay() -> None:
-    bench = Bench()
+async def test_lower_limits_of_the_ike_daemon_stay(bench: Bench, autojump_clock) -> None:
     reader, state = await _negotiated_here(bench)
     sa_id = outbound_id(state, state.children[0])
     bench.sad.set_packet_limits([SetPacketLimit(id=sa_id, soft=NEAR + 100, hard=2**31)])
@@ -133,21 +139,21 @@ async def test_lower_limits_of_the_ike_daemon_stay() -> None:
     assert bench.sad.take_limit_events() == (SaExpireEvent(sa_id, hard=False),)
 
 
-async def test_fence_that_the_kernel_refuses_is_reported_once_and_tried_again() -> None:
-    bench = Bench()
+async def test_fence_that_the_kernel_refuses_is_reported_once_and_tried_again(
+    bench: Bench, autojump_clock
+) -> None:
     reader, state = await _negotiated_here(bench)
     bench.sad.set_numbers([SetNumbers(id=outbound_id(state, state.children[0]), sent=NEAR)])
     bench.sad.refuse_next(Operation.SET_PACKET_LIMITS, errno.ENOBUFS, items=3)
     for _ in range(3):
         await reader.read()
-    assert [report.event for report in bench.reports] == ["fence-refused"]
+    assert bench.events == ["fence-refused"]
 
     await reader.read()
     assert bench.outbound(state).packet_limit == CREATOR_LAST
 
 
-async def test_sas_of_nobody_that_is_followed_are_left_alone() -> None:
-    bench = Bench()
+async def test_sas_of_nobody_that_is_followed_are_left_alone(bench: Bench, autojump_clock) -> None:
     _, state = await _negotiated_here(bench)
     bench.sad.set_numbers([SetNumbers(id=outbound_id(state, state.children[0]), sent=NEAR)])
     await _reader(bench).read()
@@ -155,8 +161,7 @@ async def test_sas_of_nobody_that_is_followed_are_left_alone() -> None:
     assert bench.kernel.calls == []
 
 
-async def test_kernel_that_cannot_be_read_is_reported_once() -> None:
-    bench = Bench()
+async def test_kernel_that_cannot_be_read_is_reported_once(bench: Bench, autojump_clock) -> None:
     counts = Counts()
     reader = _reader(bench, counts)
 
@@ -167,15 +172,14 @@ async def test_kernel_that_cannot_be_read_is_reported_once() -> None:
     assert await reader.read() == []
     assert await reader.read() == []
     assert counts[Count.COUNTER_DUMPS_FAILED] == 2
-    assert [report.event for report in bench.reports] == ["counters-unread"]
+    assert bench.events == ["counters-unread"]
 
     bench.kernel.sas = readable  # type: ignore[method-assign]
     await reader.read()
     assert counts[Count.COUNTER_DUMPS] == 1
 
 
-async def test_packets_that_outnumber_their_numbers_are_reported_once() -> None:
-    bench = Bench()
+async def test_packets_that_outnumber_their_numbers_are_reported_once(bench: Bench, autojump_clock) -> None:
     reader, _ = await _negotiated_here(bench)
     await reader.read()
     assert bench.reports == []
@@ -183,7 +187,7 @@ async def test_packets_that_outnumber_their_numbers_are_reported_once() -> None:
     honest = bench.kernel.sas
 
     async def reusing() -> tuple[KernelSa, ...]:
-        return tuple(msgspec.structs.replace(sa, packets=sa.packets + 2000) for sa in await honest())
+        return tuple(replace(sa, packets=sa.packets + 2000) for sa in await honest())
 
     bench.kernel.sas = reusing  # type: ignore[method-assign]
     await reader.read()
@@ -191,13 +195,14 @@ async def test_packets_that_outnumber_their_numbers_are_reported_once() -> None:
     assert [(report.event, report.count) for report in bench.reports] == [("esp-offload-unusable", 1)]
 
 
-async def test_own_clients_are_read_without_a_dump_while_many_others_await_their_answer(monkeypatch) -> None:
-    bench = Bench()
+async def test_own_clients_are_read_without_a_dump_while_many_others_await_their_answer(
+    bench: Bench, autojump_clock, monkeypatch
+) -> None:
     reader = _reader(bench)
     own, *arriving = (bench.client(number) for number in range(1, 6))
     for client in (own, *arriving):
-        await bench.installer.install([install_of(*client)])
-    await bench.activate(activate_of(*own))
+        await bench.do(install_of(*client))
+    await bench.do(activate_of(*own))
     reader.follow(*own)
     monkeypatch.setattr(bench.kernel, "sas", None)
 

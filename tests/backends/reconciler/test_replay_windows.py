@@ -6,14 +6,20 @@ from collections.abc import Sequence
 
 import pytest
 
-from gossipsa.backends.install.replay_windows import close_windows
-from gossipsa.backends.kernel.backend import Answer, KernelSa, SaId, SetNumbers
+from gossipsa.backends.kernel.backend import (
+    Answer,
+    KernelSa,
+    SaId,
+    SetNumbers,
+)
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket
-from gossipsa.identifiers import ClientId
+from gossipsa.core.model.effects import (
+    CloseWindow,
+)
 from gossipsa.ipsec.esp import EspKeys, seal_esp
-from gossipsa.ipsec.security_association import ClientState
-from tests.daemon.recorders import Bench
+from gossipsa.ipsec.security_association import ClientState, SaCounters
+from tests.backends.reconciler.bench import Bench
 
 WINDOW = 64
 
@@ -75,36 +81,40 @@ class BusyClient:
 
 async def _busy_client(
     bench: Bench, *, arrivals: Sequence[int], between: int = 0
-) -> tuple[ClientId, BusyClient, SetNumbers]:
+) -> tuple[BusyClient, CloseWindow]:
     client, state = bench.client(1)
-    await bench.ike.offer(client, state)
+    await bench.connect(client, state)
     busy = BusyClient(bench, state, arrivals=arrivals, between=between)
     for _ in range(5):
         busy.send()
-    return client, busy, SetNumbers(id=busy._sa.id, received=5)
+    (child,) = state.children
+    seen = SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=0, received=5)
+    return busy, CloseWindow(client, state, (seen,))
 
 
 @pytest.mark.parametrize(
     ("arrivals", "between"),
     [([0], 0), ([3], 0), ([3, 2, 1], 0), ([3], 1), ([3, 1], 2), ([5] * 9, 100), ([40] * 3, 10)],
 )
-async def test_nothing_is_accepted_twice(arrivals: Sequence[int], between: int) -> None:
-    bench = Bench()
-    client, busy, change = await _busy_client(bench, arrivals=arrivals, between=between)
+async def test_nothing_is_accepted_twice(
+    bench: Bench, autojump_clock, arrivals: Sequence[int], between: int
+) -> None:
+    busy, close = await _busy_client(bench, arrivals=arrivals, between=between)
 
-    assert await close_windows(bench.backends, {client: [change]}) == {}
+    await bench.do(close)
+    assert bench.reports == []
 
     replayed = [busy.arrive(number) for number in range(1, busy.sent + 1)]
     assert [packet for packet in replayed if isinstance(packet, OpenedPacket)] == []
     assert isinstance(busy.arrive(busy.sent + 1), OpenedPacket)
 
 
-async def test_window_far_behind_is_left_alone() -> None:
-    bench = Bench()
-    client, busy, change = await _busy_client(bench, arrivals=[])
+async def test_window_far_behind_is_left_alone(bench: Bench, autojump_clock) -> None:
+    busy, close = await _busy_client(bench, arrivals=[])
     for _ in range(WINDOW):
         busy.send()
     bench.kernel.calls.clear()
 
-    assert await close_windows(bench.backends, {client: [change]}) == {}
+    await bench.do(close)
+    assert bench.reports == []
     assert bench.kernel.calls == []

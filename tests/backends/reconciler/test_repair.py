@@ -1,0 +1,83 @@
+"""A CHILD_SA whose SA another program has deleted is rekeyed, or else reported."""
+
+from __future__ import annotations
+
+import pytest
+
+from gossipsa.backends._reconciler.orders import Changed
+from gossipsa.backends._reconciler.plan import REKEYS_MAX
+from gossipsa.backends.install.client_parts import (
+    sa_ids,
+)
+from gossipsa.identifiers import ClientId
+from tests.backends.reconciler.bench import Bench, route_of, with_same_traffic
+
+
+@pytest.fixture
+def rekeys(bench: Bench) -> list[ClientId]:
+    """The clients for which the IKE daemon was asked to rekey."""
+    asked = []
+
+    async def rekey_child(client, child):
+        asked.append(client)
+
+    bench.ike.rekey_child = rekey_child
+    return asked
+
+
+@pytest.mark.parametrize("lost", [slice(0, 1), slice(1, 2), slice(2)], ids=["outbound", "inbound", "both"])
+@pytest.mark.parametrize("noticed_by", ["event", "flush", "sweep"])
+async def test_lost_sa_is_rekeyed_and_never_written_again(
+    bench: Bench, autojump_clock, rekeys, lost, noticed_by
+) -> None:
+    client, state = await bench.taken_over(1)
+    await bench.taken_over(2)
+    bench.sad.delete_sas(sa_ids(state)[lost])
+
+    if noticed_by == "sweep":
+        await bench.reconciler.kernel_sas()
+    else:
+        bench.reconciler.suspect(sa_ids(state)[lost] if noticed_by == "event" else None)
+    await bench.wait(1)
+    assert rekeys == [client]
+    assert "replace_sas" not in bench.kernel.calls
+
+    _, rekeyed = with_same_traffic(state)
+    await bench.ike.offer(client, rekeyed)
+    await bench.do(Changed(client, rekeyed))
+    await bench.wait(60)
+    assert rekeys == [client]
+    assert bench.events == ["host-repaired"]
+    assert bench.has_traffic(rekeyed)
+    assert not bench.reconciler.unrepaired()
+
+
+async def test_failed_repair_is_reported_until_the_client_is_gone(
+    bench: Bench, autojump_clock, rekeys
+) -> None:
+    client, state = await bench.taken_over()
+    bench.sad.delete_sas(sa_ids(state))
+    for _ in range(30):
+        await bench.reconciler.kernel_sas()
+        await bench.wait(10)
+
+    assert rekeys == [client] * REKEYS_MAX
+    assert bench.events == ["repair-failed"]
+    assert list(bench.reconciler.unrepaired()) == [client]
+    await bench.do(route_of(client, state, present=False))
+    assert not bench.reconciler.unrepaired()
+
+
+async def test_session_that_the_operator_terminates_is_not_repaired(
+    bench: Bench, autojump_clock, rekeys
+) -> None:
+    client, state = await bench.taken_over()
+    await bench.ike.withdraw(client)
+    bench.reconciler.suspect(sa_ids(state))
+    await bench.wait(0.1)
+
+    await bench.do(route_of(client, state, present=False))
+    await bench.wait(60)
+
+    assert rekeys == bench.events == []
+    assert bench.sad.sas() == bench.sad.routes() == ()
