@@ -54,6 +54,11 @@ class Blocks:
         """Make a client responsible for an earlier instance's blocks of its traffic."""
         self._held.take(entry.client, self.inherited_by(entry.state))
 
+    def join_others(self, entry: Entry) -> None:
+        """Share other clients' blocks of a served client's traffic, so that `remove` can lift them."""
+        pairs = map(_as_listed, traffic_pairs(entry.state))
+        self._held.take(entry.client, [pair for pair in pairs if pair in self._held])
+
     def awaits_earlier_imports(self, entry: Entry) -> bool:
         return not self.may_lift_inherited and bool(self.inherited_by(entry.state))
 

@@ -214,7 +214,8 @@ class Loop:
             return min(
                 max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.hand_over_wait_s
             )
-        is_early = self._is_installing or len(self.host.table.staged) * _READY_PER_STAGED > len(queue.entries)
+        coming = len(self.host.table.staged) + self._running[Step.FORWARD]
+        is_early = self._is_installing or coming * _READY_PER_STAGED > len(queue.entries)
         return queue.since_s + _ACTIVATION_DELAY_S if is_early else -math.inf
 
     def _take(self, queue: _Queue) -> Batch:

@@ -100,6 +100,7 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
             entry.retries.pop(Step.FORWARD, None)
             if isinstance(entry.goal, Serving):
                 entry.goal = Serving()
+                host.blocks.join_others(entry)
         case effects.RestoreClient():
             _restore(host, entry, effect)
         case effects.MoveNumbers(numbers=numbers) if isinstance(entry.goal, Serving):

@@ -41,6 +41,8 @@ async def clear(host: Host, batch: Batch) -> None:
 
     await calls.ike(asked, host.ike.forget_clients, lambda entry: entry.client)
     orphaned = batch.where(lambda entry: isinstance(asked.errors.get(entry), ClientNotHeldError))
+    # An IKE daemon may have carried out an import after the cut-off, and then died.
+    await host.withdraw(orphaned.where(lambda entry: entry.history.has_unconfirmed_import))
     await host.routes.delete(batch)
     await calls.kernel(orphaned, kernel.delete_unused_policies, partial(_unshared_traffic, host), retry=True)
     await calls.kernel(orphaned, kernel.delete_ike_routes, partial(_unshared_traffic, host))
