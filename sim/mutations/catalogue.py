@@ -288,10 +288,7 @@ MUTATIONS = (
         summary="a reclaim uses the message IDs that the IKE daemon uses next",
         where=_DRAIN_UNHEARD,
         checker="NoDismissal",
-        plant=lambda: both(
-            patched(UsedMessageIds, "skip", lambda *_: False),
-            patched(UsedMessageIds, "reserve", lambda *_: None),
-        ),
+        plant=lambda: patched(UsedMessageIds, "_skip", lambda _, __, ids: setattr(ids, "passed", ids.end)),
     ),
     Mutation(
         name="no_redirect",

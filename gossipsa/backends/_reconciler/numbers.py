@@ -98,7 +98,7 @@ class KeyHistory:
                 key.window = (inbound.received, inbound.window_bitmap)
             elif inbound is not None and inbound.received:
                 self.note_received(pair, inbound.received, inbound.window_bitmap)
-            if key.written and outbound:
+            if key.written and outbound and outbound.sent >= key.written[0]:
                 if outbound.sent > key.written[0]:
                     key.used = max(key.used, outbound.sent + SENT_MARGIN)
                 key.written = None

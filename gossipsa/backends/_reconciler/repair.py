@@ -48,15 +48,15 @@ async def replace_keys(host: Host, batch: Batch) -> None:
     """Request the rekeys. The step counts as failed, and so is repeated, until `note_rekeys` sees them."""
 
     async def ask(entry: Entry) -> None:
-        if entry.failures(Step.REPLACE_KEYS) == REKEYS_MAX:
-            host.report(Report(event="repair-failed", client=entry.client, detail=UNREPAIRED))
-            return
         replace = host.ike.delete_child if refuses_child_rekeys(entry.state.ike_sa) else host.ike.rekey_child
         for child in entry.state.children:
             # mark: unusable-child-rekeyed
             if child.outbound_spi in entry.unusable:
                 await replace(entry.client, child)
 
+    hopeless = batch.where(lambda entry: entry.failures(Step.REPLACE_KEYS) == REKEYS_MAX)
+    hopeless.fail_all(UNREPAIRED)
+    host.report_failures("repair-failed", hopeless)
     await ask_each(host, batch, ask)
     host.report_failures("rekey-refused", batch, once_for=Step.REPLACE_KEYS)
     batch.fail_all(UNREPAIRED)

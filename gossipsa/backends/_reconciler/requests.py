@@ -14,7 +14,7 @@ from gossipsa.backends.ike_daemon import ActivateIkeSa
 from gossipsa.backends.install.client_parts import inbound_id
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.core.model.effects import ActivateClient, Effect, ExpectRequest, RekeyChild, RekeyIkeSa
-from gossipsa.errors import GossipsaError
+from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError
 from gossipsa.ipsec.security_association import ChildSa
 
 E = TypeVar("E", bound=Effect)
@@ -73,12 +73,18 @@ async def rekey(host: Host, batch: Batch) -> None:
 
 async def ask_each(host: Host, batch: Batch, ask: Callable[[Entry], Awaitable[None]]) -> None:
     """Make requests that the IKE daemon takes only for one client at a time."""
-    for entry in batch:
+    entries = list(batch)
+    for at, entry in enumerate(entries):
         try:
             with host.runtime.fail_after(TIMEOUT_S):
                 await ask(entry)
-        except (GossipsaError, trio.TooSlowError) as error:
-            batch.fail(entry, str(error) or "the IKE daemon did not answer in time")
+        except (IkeDaemonUnavailableError, trio.TooSlowError) as error:
+            # Each further request would wait just as long.
+            for each in entries[at:]:
+                batch.fail(each, str(error) or "the IKE daemon did not answer in time")
+            return
+        except GossipsaError as error:
+            batch.fail(entry, error)
 
 
 def _held(batch: Batch) -> Batch:
