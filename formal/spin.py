@@ -51,22 +51,22 @@ TICKETS = Model(
     path=Path(__file__).with_name("tickets.pml"),
     rules=("VETO", "CLAIM", "SIGNATURE", "COOKIE", "REPLACEMENT"),
 )
-DEFERRED_IMPORT = Model(
-    path=Path(__file__).with_name("deferred_import.pml"),
+RECONCILER = Model(
+    path=Path(__file__).with_name("reconciler.pml"),
     rules=(
-        "FIRST_BLOCK",
-        "LANE",
-        "BLOCK",
-        "INBOUND_BLOCK",
-        "MARGIN",
+        "DECOYS",
         "LIMIT",
-        "NUMBERS",
+        "SPENDING",
+        "DROPPING_MOVES",
+        "DISTRUST_OF_MISSING_SAS",
+        "FINAL_COUNTER",
+        "KEY_CHECK",
         "WINDOW",
-        "STAYING_BLOCKED",
+        "FIRST_BLOCK",
+        "BLOCK",
         "CONFIRMATION",
-        "PIN",
+        "QUEUEING_BEHIND",
         "ADOPTION_CHECK",
-        "REMOVAL",
     ),
     is_small=True,
 )
@@ -84,7 +84,7 @@ SHARED_LANES = Model(
         "SEPARATION",
     ),
 )
-MODELS = (TAKEOVER, SHARED_LANES, ADDRESSES, TICKETS, DEFERRED_IMPORT)
+MODELS = (TAKEOVER, SHARED_LANES, ADDRESSES, TICKETS, RECONCILER)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)
