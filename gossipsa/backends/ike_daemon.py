@@ -148,6 +148,9 @@ class IkeDaemon(Protocol):
     async def delete_child(self, client: ClientId, child: ChildSa) -> None:
         """Request the deletion of one CHILD_SA, with a DELETE to the client. Raises IkeDaemonError."""
 
+    def forget_child(self, client: ClientId, child: ChildSa) -> None:
+        """Report a CHILD_SA as gone that the daemon keeps only for late packets, so that it does not move."""
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Request a rekey of each CHILD_SA that the daemon has not reported. Raises IkeDaemonError."""
 

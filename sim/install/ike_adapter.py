@@ -149,6 +149,9 @@ class SimulatedIkeAdapter:
     async def delete_child(self, client: ClientId, child: ChildSa) -> None:
         (await self._for_rekey(client)).session.delete_child(child.outbound_spi)
 
+    def forget_child(self, client: ClientId, child: ChildSa) -> None:
+        """Do nothing: a simulated IKE daemon deletes both SAs of a rekeyed CHILD_SA together."""
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         (await self._for_rekey(client)).rekey_untold()
 

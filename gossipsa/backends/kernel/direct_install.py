@@ -162,6 +162,9 @@ class DirectInstall:
         await trio.lowlevel.checkpoint()
         raise IkeDaemonError(f"cannot delete {child.name} of client {client.hex()}: there is no IKE daemon")
 
+    def forget_child(self, client: ClientId, child: ChildSa) -> None:
+        """Do nothing: without an IKE daemon there are no rekeys."""
+
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Do nothing: without an IKE daemon there are no unknown CHILD_SAs."""
         await trio.lowlevel.checkpoint()
