@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 
 from gossipsa.backends.addresses.client_packets import decode_client_packet
+from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
 from gossipsa.backends.kernel.xfrm.data_path_shapes import split_listed, split_policy, split_sa
 from gossipsa.backends.kernel.xfrm.data_paths import decode_own_traffic
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
@@ -200,6 +201,12 @@ def _kernel() -> Iterator[Target]:
             lambda data: decode_usersa_info(data, 0, len(data)),
             payloads,
             (name_of(decode_usersa_info),),
+        ),
+        (
+            "kernel-sa-copy",
+            lambda data: decode_sa_copy(data, 0, len(data)),
+            payloads,
+            (name_of(decode_sa_copy),),
         ),
         ("kernel-expire", lambda data: decode_expire(data, 0, len(data)), expire, (name_of(decode_expire),)),
         (
