@@ -9,7 +9,6 @@ from random import Random
 
 from gossipsa.core.failover.message_id_sync import MessageIdSync
 from gossipsa.core.failover.stray_clients import StrayClients
-from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
@@ -119,7 +118,7 @@ def _messages_of_clients() -> Iterator[Target]:
             (MessageIdSync.hear, MessageIdSync.hear_from),
         ),
         ("ike-astray", hear_at_keeper, keeper.state.ike_sa, False, (StrayClients.hear,)),
-        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, (UsedMessageIds.ike_received,)),
+        ("ike-lost", hear_after_restart, restart.state.ike_sa, True, ()),
     ):
         yield Target(
             name=name,

@@ -32,15 +32,14 @@ def message_ids(results: Path) -> dict[str, Any]:
     with Laboratory(results, clients=1, bystanders=0) as lab:
         lab.start_gateways()
         lab.start_gossipsa()
-        charon, node, host = lab.gateways["a"], lab.nodes["a"], lab.client_host.namespace
+        charon, node = lab.gateways["a"], lab.nodes["a"]
         with _raw_udp("a") as tap:
             lab.connect_clients()
             ike_sa = _overheard(tap, charon)
         lab.wait_replicated(copies=2)
         before = lab.client_statuses()
 
-        drop = "table ip deaf { chain ike { type filter hook input priority 0; udp dport 4500 drop; }; }"
-        topology.in_namespace(host, ["nft", drop])
+        _blackhole("add")
         for restores in range(_LOST):
             _rekey(charon)
             time.sleep(1)
@@ -52,7 +51,7 @@ def message_ids(results: Path) -> dict[str, Any]:
                 timeout_s=_TIMEOUT_S,
                 what="the restore",
             )
-        topology.in_namespace(host, ["nft", "delete table ip deaf"])
+        _blackhole("delete")
         pings = lab.ping_clients(interval_ms=200)
         _rekey(charon)
         behind = lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S)
@@ -75,6 +74,10 @@ def message_ids(results: Path) -> dict[str, Any]:
                 sa["initiator-spi"] for each in (charon, lab.client_host) for _, sa in each.sas()
             ],
         }
+
+
+def _blackhole(action: str) -> None:
+    topology.in_namespace(topology.ROUTER, ["ip", "route", action, "blackhole", topology.CLIENT.address])
 
 
 def _raw_udp(namespace: str) -> socket.socket:
