@@ -1,12 +1,13 @@
-"""The kernel module of XFRM interfaces, which Debian's user-mode Linux was built without.
+"""Kernel modules that Debian's user-mode Linux lacks: XFRM interfaces, and nftables for IPv4 and IPv6.
 
-It is made from Debian's sources of the same kernel, once, in the lab's cache: that loads 140 MB and
+Each is made from Debian's sources of the same kernel, once, in the lab's cache: that loads 140 MB and
 takes half a minute. With sources of the next release it does not work.
 """
 
 import shutil
 import subprocess
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.lab.debian_root import cache, locked, mirror
 from tests.lab.systems import System
@@ -28,20 +29,32 @@ dpkg-deb --fsys-tarfile ./*.deb | tar xO "./usr/src/$package.tar.xz" |
     tar xJ --strip-components=1 \\
         --exclude='*/drivers/*.[ch]' --exclude='*/fs/*.[ch]' --exclude='*/sound/*.[ch]'
 linux.uml --showconfig > .config
-scripts/config --module XFRM_INTERFACE
+scripts/config $options
 export ARCH=um KBUILD_MODPOST_WARN=1
 make -s -j2 olddefconfig
 make -s -j2 modules_prepare
-make -s -j2 M=net/xfrm modules
+make -s -j2 M="$(dirname "$module")" "$(basename "$module")"
 """
 """Of drivers and file systems only the configuration is needed."""
+
+
+class Module(NamedTuple):
+    name: str
+    path: str
+    """In the kernel's source tree."""
+    options: str
+    """For the kernel's scripts/config."""
+
+
+XFRM_INTERFACE = Module("xfrm-interface", f"net/xfrm/{MODULE}", "--module XFRM_INTERFACE")
+NFTABLES = Module("nftables", "net/netfilter/nf_tables.ko", "--enable NF_TABLES_INET")
 
 
 class ModuleUnavailableError(Exception):
     """It cannot be made; the text says why."""
 
 
-def interface_module(system: System, release: str) -> Path:
+def interface_module(system: System, release: str, module: Module = XFRM_INTERFACE) -> Path:
     """Return the module for a system's user-mode Linux, made if it is not there.
 
     Args:
@@ -50,19 +63,19 @@ def interface_module(system: System, release: str) -> Path:
     Raises:
         ModuleUnavailableError: it cannot be made.
     """
-    made = cache() / f"xfrm-interface-{system.name}-{release}.ko"
+    made = cache() / f"{module.name}-{system.name}-{release}.ko"
     if made.is_file():
         return made
     cache().mkdir(parents=True, exist_ok=True)
     with locked(made.with_suffix(".lock")):
         if not made.is_file():
-            _make(system, release, made)
+            _make(system, release, module, made)
     return made
 
 
-def _make(system: System, release: str, made: Path) -> None:
+def _make(system: System, release: str, module: Module, made: Path) -> None:
     log = made.with_suffix(".log")
-    print(f"making the module of XFRM interfaces for {system.name}, once; log: {log}", flush=True)
+    print(f"making the module {module.name} for {system.name}, once; log: {log}", flush=True)
     sources = made.with_suffix(".sources")
     # A broken attempt may have left some.
     shutil.rmtree(sources, ignore_errors=True)
@@ -70,6 +83,7 @@ def _make(system: System, release: str, made: Path) -> None:
     try:
         package = f"linux-source-{release.rpartition('.')[0]}"
         settings = [f"package={package}", f"release={release}", f"mirror={(mirror() or '').rstrip('/')}"]
+        settings += [f"module={module.path}", f"options={module.options}"]
         build = ["env", "-C", str(sources), *settings, "sh", "-c", _MAKE]
         with log.open("wb") as output:
             done = subprocess.run(
@@ -81,7 +95,7 @@ def _make(system: System, release: str, made: Path) -> None:
             )
         if done.returncode != 0:
             last = "\n".join(log.read_text(errors="replace").splitlines()[-8:])
-            raise ModuleUnavailableError(f"no module of XFRM interfaces; {log} ends:\n{last}")
-        (sources / "net" / "xfrm" / MODULE).rename(made)
+            raise ModuleUnavailableError(f"no module {module.name}; {log} ends:\n{last}")
+        (sources / module.path).rename(made)
     finally:
         shutil.rmtree(sources, ignore_errors=True)
