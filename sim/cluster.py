@@ -163,6 +163,8 @@ class Cluster:
             zone = f"z{number % _ZONES}" if settings.gateways > _ZONES else host.name
             host.enrolment = self.authority.enrol(host.name, zone=zone)
         self.connections = 0
+        self.told_to_reconnect: list[Client] = []
+        """The connections that an RFC 5685 REDIRECT has ended."""
         self.reconnected: set[str] = set()
         """The clients that have replaced their first connection."""
         self._speaks: Host | None = None
@@ -230,8 +232,26 @@ class Cluster:
         self.observe(ClientConnected(client=name, gateway=gateway.name))
         client.asks = habits.asks
         client.session.quirks = habits.quirks
+        client.session.reconnect = lambda to: self._follow_redirect(client, number, to)
         self._generate_traffic(client)
         return client
+
+    def _follow_redirect(self, client: Client, number: int, to: IpAddress) -> None:
+        """Reconnect a client to the address in a REDIRECT, as soon as an IKE daemon answers there."""
+
+        def attempt() -> None:
+            host = self.host_at(to, client)
+            is_reached = host.is_own(to) and self.network.passes(client.name, host.name, Traffic.IKE)
+            if self.clients[client.name] is not client:
+                return
+            if is_reached and not host.is_paused and host.ike_daemon is not None:
+                self.connect(client.name, number, host)
+            else:
+                self.clock.after(SECOND_NS, attempt)
+
+        self.trace.note(client.name, f"told to reconnect to {to}")
+        self.told_to_reconnect.append(client)
+        self.clock.after(SECOND_NS // 5, attempt)
 
     def roam(self, name: str) -> None:
         """Give a client a new outer address. The old one becomes unreachable."""

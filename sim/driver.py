@@ -124,6 +124,8 @@ class Driver:
                 self.probe_ike(effect)
             case effects.SendIke():
                 self.host.send_ike_message(effect.source, effect.destination, effect.data)
+            case effects.FreezeIke():
+                self.host.freeze(effect, self.process)
             case effects.Report():
                 self._report(effect)
             case effects.OwnedClientChanged():

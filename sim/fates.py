@@ -29,6 +29,8 @@ class Fate(StrEnum):
     """It has traffic both ways, and it and its gateway answer each other's IKE requests."""
     RECONNECTED = "reconnected"
     """Like `SERVED`, but over a new connection."""
+    LOST_SESSION = "told to reconnect"
+    """It is served over a new connection, because gossipsa gave its session up."""
     NO_TRAFFIC = "no traffic"
     NO_IKE_SA = "no IKE_SA"
     """It has traffic, but its gateway lacks its IKE_SA, or the client has given that up."""
@@ -49,6 +51,8 @@ def find_fates(cluster: Cluster) -> dict[str, Fate]:
     _wait(cluster, _ANSWER_NS, lambda: not [test for test in tests.values() if not test.advance()])
     for name, test in tests.items():
         defects[name] = _defect(cluster, name) or (None if test.advance() else Fate.UNANSWERED)
+    for client in cluster.told_to_reconnect:
+        defects[client.name] = defects[client.name] or Fate.LOST_SESSION
     return {
         name: defect or (Fate.RECONNECTED if name in cluster.reconnected else Fate.SERVED)
         for name, defect in sorted(defects.items())

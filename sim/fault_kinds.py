@@ -291,6 +291,12 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
         scene.faults.reconnect(client, gateway)
 
 
+def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
+    for name in words:
+        if name in scene.cluster.hosts:
+            scene.cluster.hosts[name].has_nftables = False
+
+
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
     """Do nothing. The kinds `return`, `defer`, `forward`, `service` and `tickets` configure the cluster."""
 
@@ -599,6 +605,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         ),
         "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
         "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
+        "nofilter": FaultKind(weight=0, lasts_ms=None, draw=_gateway, inflict=_remove_nftables),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),

@@ -27,6 +27,10 @@ class Quirk(StrEnum):
     """Answers requests with TEMPORARY_FAILURE while its own address update is unanswered, like Android."""
     NO_COOKIE = "no-cookie"
     """Does not echo COOKIE2, like Android 11."""
+    NO_RECONNECT = "no-reconnect"
+    """Does not support the REDIRECT of RFC 5685."""
+    NO_MOBIKE = "no-mobike"
+    """Answers an address update, but does not follow it."""
 
 
 REFUSING_REKEYS = frozenset({Quirk.WINDOWS, Quirk.NO_REKEY})

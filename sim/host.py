@@ -16,7 +16,7 @@ from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import AddressEffect
+from gossipsa.core.model.effects import AddressEffect, FreezeIke
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket
@@ -31,6 +31,7 @@ from gossipsa.wire.trust import TrustList
 from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock
 from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
+from sim.ike_filter import SimulatedIkeFilter
 from sim.install.step_faults import StepFaults
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
@@ -53,6 +54,7 @@ from sim.virtual_clock import MICROSECOND_NS, SECOND_NS, VirtualClock
 COUNTER_INTERVAL_NS = SECOND_NS
 _EVENT_DELAY_NS = 400 * MICROSECOND_NS
 """From the IKE daemon, over the HA socket, to the core."""
+_FILTER_DELAY_NS = 2_000 * MICROSECOND_NS
 _PROBES_MAX = 256
 BACKLOG_MAX = 4096
 _UPTIME_MAX_NS = 3_600 * SECOND_NS
@@ -109,6 +111,8 @@ class Host:
         self.kernel: SimulatedKernel
         self.ike_daemon: SimulatedIkeDaemon | None = None
         self.process: Process | None = None
+        self.ike_filter = SimulatedIkeFilter(clock)
+        self.has_nftables = True
         self.boots = 0
         self.enrolment: Enrolment | None = None
         self.trust: TrustList | None = None
@@ -165,6 +169,19 @@ class Host:
         """Add or remove a service address. Only `ServiceHost` supports this."""
         raise AssertionError(f"{self.name} has no part in service addresses: {effect}")
 
+    def freeze(self, effect: FreezeIke, process: Process) -> None:
+        """Write the packet filter after a short delay, unless the process has died by then."""
+
+        def write() -> None:
+            if self.process is process:
+                if self.has_nftables:
+                    self.ike_filter.replace(effect)
+                process.feed(
+                    inputs.IkeFrozen(number=effect.number, problem="" if self.has_nftables else "no nftables")
+                )
+
+        self.clock.after(_FILTER_DELAY_NS, write)
+
     @property
     def symbol(self) -> str:
         """The host's state in one character, for charts."""
@@ -206,6 +223,7 @@ class Host:
         if self.process is not None or not self.is_up:
             return
         self.boots += 1
+        self.ike_filter.delete()
         boot = BootId(self.random_stream("boot", self.boots).randbytes(BOOT_ID_BYTES))
         self.process = process = self._world.start_process(self, boot)
         if self.is_paused:
@@ -350,6 +368,8 @@ class Host:
             self._backlog.append(arrival)
 
     def _receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
+        if self.ike_filter.drops(data, destination.address):
+            return
         spi = data[:8]
         if spi in self._signs_awaited and is_sign_of_life(data, spi_i=spi):
             gateway = self._signs_awaited.pop(spi)
@@ -387,7 +407,7 @@ class Host:
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         """Send from the IKE port, for the core or the IKE daemon, and show the IV to the checkers."""
-        if not self.is_up or self.is_paused:
+        if not self.is_up or self.is_paused or self.ike_filter.drops(data, source.address):
             return
         try:
             header = decode_header(data)

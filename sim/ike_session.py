@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
+from ipaddress import ip_address
 from random import Random
 from typing import Protocol
 
 import msgspec
 
-from gossipsa.identifiers import Endpoint
+from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.keymat import IkeKeys
@@ -118,6 +119,8 @@ class IkeSession:
         self.state = state
         self.is_passive = is_passive
         self.quirks: frozenset[Quirk] = frozenset()
+        self.reconnect: Callable[[IpAddress], None] = lambda _: None
+        """Called with the gateway that a REDIRECT names (RFC 5685)."""
         self._owner = owner
         self._clock = clock
         self._random = random
@@ -407,6 +410,8 @@ class IkeSession:
 
     def _answer_informational(self, message: Message, source: Endpoint) -> tuple[Payload, ...] | None:
         answer: list[Payload] = []
+        if Quirk.NO_MOBIKE in self.quirks and any(_has_notify(message, kind) for kind in _MOVING):
+            return ()
         if any(_has_notify(message, kind) for kind in NAT_DETECTION_TYPES):
             # Answer NAT detection payloads, as RFC 4555 section 3.5 requires and stock clients do.
             ike_sa = self.state.ike_sa
@@ -418,6 +423,8 @@ class IkeSession:
             elif isinstance(payload, Notify) and payload.type in _MOVING:
                 if source != self.state.ike_sa.remote:
                     self._owner.session_moved(self, source)
+            elif isinstance(payload, Notify) and payload.type == NotifyType.REDIRECT:
+                self.reconnect(ip_address(payload.data[2:]))
             elif isinstance(payload, Delete) and payload.protocol == ProtocolId.IKE:
                 self._owner.session_dismissed(self)
                 return None
@@ -505,6 +512,11 @@ class IkeSession:
 
     def _transmit(self, under_way: _UnderWay) -> None:
         if self._in_flight is not under_way:
+            return
+        if under_way.spis != self.state.ike_sa.spis:
+            # The peer has rekeyed the IKE_SA. The old one takes its unanswered request with it when deleted.
+            self._put_off()
+            self._next()
             return
         if under_way.sendings == _SENDINGS_MAX:
             self._finish()

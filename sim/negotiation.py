@@ -14,6 +14,7 @@ from random import Random
 import msgspec
 
 from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import Message, encode_message
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -79,6 +80,7 @@ def new_client_state(
         message_id_initiator=0,
         message_id_responder=2,
         established=True,
+        extensions=0 if Quirk.NO_RECONNECT in habits.quirks else REDIRECT_SUPPORTED,
     )
     if Quirk.WINDOWS in habits.quirks:
         ike_sa = msgspec.structs.replace(

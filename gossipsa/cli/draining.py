@@ -52,6 +52,12 @@ def add_drain(parser: argparse.ArgumentParser) -> None:
         help="end the drain when the daemon restarts, as after a reboot or in a new pod",
     )
     parser.add_argument(
+        "--reconnect",
+        action="store_true",
+        help="tell clients that cannot be moved to reconnect to another gateway (RFC 5685); they lose their "
+        "sessions",
+    )
+    parser.add_argument(
         "--timeout",
         type=float,
         default=_TIMEOUT_S,
@@ -86,10 +92,18 @@ def _drain(options: argparse.Namespace) -> None:
                 "--for-stop takes neither --until-restart nor --timeout. Its drain ends when charon "
                 "restarts, and `[gateway] drain_on_stop_ms` is its time limit"
             )
+        if options.reconnect:
+            raise GossipsaError(
+                "--for-stop does not take --reconnect. Run `gossipsa drain --reconnect` first"
+            )
         drain_for_stop(options.config, as_json=options.json)
         return
     # An older daemon refuses a field that it does not know.
-    ask(options.config, "drain", **({"until_restart": True} if options.until_restart else {}))
+    ask(
+        options.config,
+        "drain",
+        **{flag: True for flag in ("until_restart", "reconnect") if getattr(options, flag)},
+    )
     if options.wait:
         _wait_until_drained(options.config, timeout_s=options.timeout, as_json=options.json)
     elif options.json:
@@ -186,5 +200,6 @@ def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:
         f"the drain is incomplete: no client has moved for {timeout_s:g} s. {status.name} still serves "
         f"{plural(status.owned, 'client')} ({', '.join(remotes[:_REMAINING_NAMED_MAX])}{more}).\n"
         "gossipsa keeps trying until you run `gossipsa undrain`. If you stop charon now, the remaining "
-        f"clients have to reconnect. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
+        "clients have to reconnect; `gossipsa drain --reconnect` sends those that support it to another "
+        f"gateway. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
     )

@@ -151,6 +151,15 @@ class Clients:
             self._parts.handovers.forget_failures(now_ns=now_ns)
         self._parts.planned_moves.drain(draining=draining, now_ns=now_ns)
 
+    def evacuate(self, *, is_faulty: bool) -> None:
+        """Note whether the gateway is unable to serve. Its drain then waits for nothing."""
+        self._parts.service_addresses.evacuate(is_faulty=is_faulty)
+        self._parts.freezes.is_urgent = is_faulty
+
+    def reconnect_unmovable(self, *, is_wanted: bool) -> None:
+        """Choose whether a drain tells the clients that it cannot move to reconnect."""
+        self._parts.planned_moves.reconnects = is_wanted
+
     def leave(self, *, now_ns: int) -> None:
         """End this gateway's takeovers and begin no more reclaims, because it is about to leave the mesh."""
         self._parts.coordinator.leave(now_ns=now_ns)

@@ -376,6 +376,8 @@ class Gateway:
                 self._renewed.take(identities, sender=None, now_ns=now_ns)
             case inputs.DrainRequested(draining=draining):
                 self._drain_state.drain(draining=draining)
+                if event.reconnect or not draining:
+                    self._clients.reconnect_unmovable(is_wanted=draining)
                 self._apply_drain_state(now_ns)
             case StopDrainRequested(draining=draining):
                 self._drain_state.drain_for_stop(draining=draining)
@@ -525,7 +527,7 @@ class Gateway:
             self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             self._clients.drain(draining=bool(reasons), now_ns=now_ns)
             self._is_about_clients = True
-        self._clients.service_addresses.evacuate(is_faulty=self._drain_state.is_faulty)
+        self._clients.evacuate(is_faulty=self._drain_state.is_faulty)
 
     # The end of a run
 

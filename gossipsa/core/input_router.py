@@ -32,6 +32,8 @@ class InputRouter:
         match event:
             case inputs.ClientChanged(client=client, state=state):
                 is_new = client not in parts.replicator
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns)
                 home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
                 parts.own_clients.changed(client, state, home=home, now_ns=now_ns)
                 if is_new:
@@ -56,6 +58,8 @@ class InputRouter:
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.IkeReceived():
                 self._ike_received(event, now_ns)
+            case inputs.IkeFrozen():
+                parts.freezes.applied(event, now_ns=now_ns)
             case PinholeKeepaliveReceived():
                 self._keepalive_received(event, now_ns)
             case HeardOfTicket(datagram=datagram):
@@ -205,6 +209,11 @@ class InputRouter:
             parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
         parts.stray_clients.hear(header, data, source)
+        parts.relays.ike_received(header, data, source)
+        parts.last_resort.ike_received(header, data)
+        parts.freezes.exchanges.received(
+            header, event.destination.address, is_owned=case is not None, now_ns=now_ns
+        )
 
     def _settle_named_in(self, event: inputs.Input, now_ns: int) -> None:
         """During recovery, adopt or release the client that an input names before handling the input."""

@@ -74,6 +74,8 @@ def route_message(
             parts.adoption.hear_of_calls(sender)
             # mark: ticket-holders-reclaimed
             parts.reclaim.hear_of_ticket_calls(sender, parts.tickets.holders(), now_ns=now_ns)
+        case takeover.RelayRequest():
+            parts.relays.hear(message, now_ns=now_ns)
         case takeover.HoldAddresses():
             parts.address_book.hear(sender.gateway, message)
         case takeover.CloseWindows():

@@ -87,6 +87,9 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_TAKEOVERS),
         Entry(p.connections, {Step.TIMER: p.connections.tick}),
         Entry(p.pinholes, {Step.EVERY_SECOND: p.pinholes.forget_closed}),
+        Entry(p.relays, {Step.EVERY_SECOND: p.relays.every_second}),
+        # Reads the changed clients, which the rules then take.
+        Entry(p.last_resort, {Step.TIMER: p.last_resort.tick, Step.PREPARE: p.last_resort.note_failures}),
         Entry(p.rules, {Step.PREPARE: p.rules.before_slots}),
         # Planned moves and reclaims.
         Entry(
@@ -112,6 +115,7 @@ def schedule_parts(p: Parts) -> Scheduler:
             },
             priority=Priority.AFTER_RECOVERY,
         ),
+        Entry(p.freezes, {Step.SEND: p.freezes.finish, Step.EVERY_SECOND: p.freezes.exchanges.forget_old}),
         # Background work.
         Entry(p.unused_routes, {Step.TIMER: p.unused_routes.tick}, priority=Priority.AFTER_RECOVERY),
         Entry(

@@ -10,7 +10,10 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._lane_sharing import LaneSharing
+from gossipsa.core.failover._last_resort import LastResort
+from gossipsa.core.failover._relays import Relays
 from gossipsa.core.failover.activation_retries import ActivationRetries
 from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
@@ -103,12 +106,14 @@ class Parts:
             outbox=outbox,
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
+        self.freezes = Freezes(replicator, outbox)
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,
             peers=peers,
             copies=replicator,
             awaited=self._awaited,
+            freezes=self.freezes,
             uplink=self.uplink,
             outbox=outbox,
             entropy=entropy,
@@ -185,9 +190,16 @@ class Parts:
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
         self.handovers = Handovers(
-            shared, conflicts=conflicts, removals=removals, used_message_ids=used, calls_back=self.reclaim
+            shared,
+            conflicts=conflicts,
+            removals=removals,
+            used_message_ids=used,
+            calls_back=self.reclaim,
+            freezes=self.freezes,
         )
-        self.planned_moves = PlannedMoves(shared, handovers=self.handovers)
+        self.last_resort = LastResort(shared, takeovers=takeovers)
+        self.planned_moves = PlannedMoves(shared, handovers=self.handovers, last_resort=self.last_resort)
+        self.relays = Relays(shared, coordinator=self.coordinator)
         self.stray_clients = StrayClients(
             shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
         )
@@ -205,7 +217,7 @@ class Parts:
             outbox=outbox,
             entropy=entropy,
         )
-        self.awaited_keys = AwaitedKeys(shared)
+        self.awaited_keys = AwaitedKeys(shared, last_resort=self.last_resort)
         self.newcomers = Newcomers(
             shared,
             takeovers=takeovers,
@@ -234,6 +246,7 @@ class Parts:
             connections=connections,
             used_message_ids=used,
             rekeys=self.rekeys,
+            released=self.relays.released,
         )
         self.rules = JointRules(
             shared,

@@ -90,6 +90,8 @@ class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Addresses, or addresses with a TCP port, instead of each gateway's `[verify] targets`."""
     restarting: bool = False
     """If true, strongSwan will start again, so gateways that stop meanwhile wait for this one."""
+    reconnect: bool = False
+    """If true, clients that the drain cannot move are told to reconnect to another gateway."""
 
 
 _QUESTIONS = frozenset(
@@ -128,6 +130,7 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """Takes targets and an owner, and runs the drills. Raises GossipsaError."""
     drain_for_stop: Callable[[bool], object] | None = None
     """Takes `Request.restarting`, and returns the progress of the drain before a stop."""
+    reconnect_unmovable: Callable[[], Awaitable[None]] | None = None
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
@@ -178,6 +181,8 @@ class AdminRequests:
 
     async def _carry_out(self, request: Request) -> Any:
         _check_arguments(request)
+        if request.op == "drain" and request.reconnect and self._actions.reconnect_unmovable is not None:
+            await self._actions.reconnect_unmovable()
         match request.op:
             case "status":
                 return await self._whole_status()

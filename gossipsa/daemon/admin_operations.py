@@ -46,7 +46,8 @@ OPERATIONS = {
     "renew": Operation("Distributes renewed mesh identities to their gateways.", ("identities",)),
     "address": Operation("Moves, pins or unpins a service address.", ("address", "action", "to")),
     "drain": Operation(
-        "Starts moving all clients to other gateways, and stops taking clients over.", ("until_restart",)
+        "Starts moving all clients to other gateways, and stops taking clients over.",
+        ("until_restart", "reconnect"),
     ),
     "drain-for-stop": Operation(
         "Drains the gateway until charon has restarted. Repeat the request until the answer has `done`.",

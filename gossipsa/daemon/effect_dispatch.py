@@ -15,6 +15,7 @@ from gossipsa.core.model.effects import (
     CloseStream,
     DeleteFlows,
     Effect,
+    FreezeIke,
     NoteClientNetworks,
     OpenStream,
     OwnedClientChanged,
@@ -66,7 +67,9 @@ class EffectDispatch:
         change_flows: Callable[[WriteFlows | DeleteFlows], None] = lambda _: None,
         recheck_links: Callable[[], None] = lambda: None,
         hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = lambda _: None,
+        freeze: Callable[[FreezeIke], None] = lambda _: None,
     ) -> None:
+        self._freeze = freeze
         self._mesh = mesh
         self._streams = streams
         self._single_frames = single_frames
@@ -126,6 +129,8 @@ class EffectDispatch:
                     self._hear_owned(effect)
                 case WriteFlows() | DeleteFlows():
                     self._change_flows(effect)
+                case FreezeIke():
+                    self._freeze(effect)
                 case RecheckLinks():
                     self._recheck_links()
                 case _:

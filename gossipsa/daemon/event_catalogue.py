@@ -770,6 +770,22 @@ _PLANNED_MOVES = (
         "gateway.",
     ),
     EventKind(
+        "freeze-failed",
+        "warning",
+        "cannot pause rekeys during planned moves",
+        "The kernel refused the filter that keeps clients from rekeying during a move. Moves continue, "
+        "but a client that rekeys at that moment may have to reconnect.",
+        action="Use a kernel with nftables (`CONFIG_NF_TABLES_INET`), and let it load `nf_tables`.",
+    ),
+    EventKind(
+        "reconnect-requested",
+        "warning",
+        "was told to reconnect",
+        "A client was sent an RFC 5685 REDIRECT, because its session cannot be continued, or `gossipsa drain "
+        "--reconnect` cannot move it. It authenticates again, and may get another virtual IP.",
+        action="Remove the cause that the detail names, so that the next move keeps the session.",
+    ),
+    EventKind(
         "handover-caught-up",
         "info",
         "rekeyed during its move from {gateway}; the new keys are used",
@@ -804,7 +820,8 @@ _SEQUENCE_NUMBERS = (
         "warning",
         "still uses its keys from before the takeover",
         "A client still uses its old keys a minute after gossipsa asked for a rekey. If those keys have no "
-        "sequence numbers left, this is reported after 45 s, and their CHILD_SAs are deleted.",
+        "sequence numbers left, this is reported after 45 s, and their CHILD_SAs are deleted. A client "
+        "that supports it is told to reconnect instead.",
         action="If charon logs `CHILD_SA rekeying failed`, the client refuses the rekey, usually because "
         "`esp_proposals` has a key exchange that it does not accept.",
     ),

@@ -25,7 +25,7 @@ from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, NoteClientNetworks, Report
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, FreezeIke, NoteClientNetworks, Report
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
@@ -40,6 +40,7 @@ from gossipsa.core.model.inputs import (
     Started,
     TrustListGiven,
 )
+from gossipsa.daemon._freezer import Freezer
 from gossipsa.daemon._health_watch import HealthWatch
 from gossipsa.daemon._move_guards import MoveGuards
 from gossipsa.daemon._roster import Roster
@@ -150,8 +151,9 @@ class Service:
             entropy=os.urandom,
             remembered=read_members(configuration.state_directory),
             called_owners=read_called_owners(configuration.state_directory),
-            optional_effects=OPTIONAL_EFFECTS,
+            optional_effects=OPTIONAL_EFFECTS if configuration.xfrm else OPTIONAL_EFFECTS - {FreezeIke},
         )
+        self._freezer = Freezer(self._tell)
         self._owned = OwnedClients(self.gateway.inspection, tell=self._tell)
         self._plugins = CharonPlugins(configuration.charon, self._owned, report=log.report)
         self._seeds = SeedResolver(
@@ -256,6 +258,7 @@ class Service:
             change_flows=self._flows.submit,
             recheck_links=self._track.recheck_links,
             hear_owned=self._owned.hear,
+            freeze=self._freezer.submit,
         )
         self._loop = RunLoop(
             self.gateway, unread=unread, carry_out=dispatch.carry_out, clock_ns=self._read_clock
@@ -280,6 +283,7 @@ class Service:
             drain=self._drain,
             drain_for_stop=self._stop_drain.request,
             drain_until_restart=lambda: self._loop.inputs.send(DrainRequested(draining=True)),
+            reconnect_unmovable=lambda: self._tell(DrainRequested(draining=True, reconnect=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
             verify=self._verifier.verify,
@@ -442,6 +446,8 @@ class Service:
             await nursery.start(self._track.run)
             if self._links is not None:
                 nursery.start_soon(self._links.run, self._tell, self._track.note_interfaces)
+            if self._reloader.configuration.xfrm:
+                nursery.start_soon(self._freezer.run)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._flows.run)
             nursery.start_soon(self._health.run)

@@ -246,6 +246,9 @@ class NoDismissal(Checker):
     def observe(self, observation: Observation) -> None:
         if not isinstance(observation, ClientDismissed):
             return
+        if self.cluster.clients[observation.client] in self.cluster.told_to_reconnect:
+            # The session has ended already, which the client's fate reports.
+            return
         # A former gateway's IKE daemon deletes only its own state, without notifying the client.
         if self.cluster.gateway_of(self.cluster.clients[observation.client]).name == observation.gateway:
             raise self.violated(f"{observation.gateway} deleted the IKE_SA of {observation.client}")

@@ -24,7 +24,14 @@ from pathlib import Path
 
 from tests.lab import qemu, systems
 from tests.lab.debian_root import PACKAGES, RootUnavailableError
-from tests.lab.interface_module import MODULE, ModuleUnavailableError, interface_module
+from tests.lab.interface_module import (
+    MODULE,
+    NFTABLES,
+    XFRM_INTERFACE,
+    Module,
+    ModuleUnavailableError,
+    interface_module,
+)
 from tests.lab.systems import System
 
 UML_PROGRAM = "linux.uml"
@@ -164,6 +171,7 @@ def run_job(
     system: System | None = None,
     shared: Sequence[Path] = (),
     has_interfaces: bool = False,
+    has_nftables: bool = False,
     needs_own_kernel: bool = False,
     uses_qemu: bool = False,
     show: Callable[[str], None] = lambda text: None,
@@ -179,6 +187,7 @@ def run_job(
         system: where it runs, by default on the machine's own.
         shared: other directories that it reads, at their paths.
         has_interfaces: it needs XFRM interfaces.
+        has_nftables: it needs nftables for filtering.
         needs_own_kernel: it changes kernel-wide state, so the machine's kernel must not be used.
         uses_qemu: it runs on Debian's ordinary kernel. `system` must come from `qemu.with_qemu`.
         show: is given what is printed, as it comes.
@@ -221,6 +230,8 @@ def run_job(
             _build_preloaded(boot, system, shared)
             if has_interfaces:
                 shutil.copyfile(xfrm_interface_module(system), boot / MODULE)
+            if has_nftables or os.environ.get("GOSSIPSA_LAB_NFTABLES"):
+                shutil.copyfile(_module(system, NFTABLES), boot / "nf_tables.ko")
             command = system.command(_uml_command(init, boot), shared=shared)
         started = time.monotonic()
         console = _run_bounded(command, boot=boot, timeout_s=timeout_s * slowdown(), show=show)
@@ -288,10 +299,14 @@ def _build_preloaded(boot: Path, system: System, shared: Sequence[Path]) -> None
 
 def xfrm_interface_module(system: System) -> Path:
     """Return the XFRM interface module for a system's kernel. Raises InterfacesUnavailableError."""
+    return _module(system, XFRM_INTERFACE)
+
+
+def _module(system: System, module: Module) -> Path:
     modules = UML_MODULES if system.root is None else system.root.path / UML_MODULES.relative_to("/")
     (release,) = (each.name for each in modules.iterdir())
     try:
-        return interface_module(system, release)
+        return interface_module(system, release, module)
     except ModuleUnavailableError as error:
         raise InterfacesUnavailableError(str(error)) from None
 
@@ -391,6 +406,9 @@ echo {scratch.parent / _MODPROBE} > /proc/sys/kernel/modprobe
 /usr/sbin/modprobe -d {scratch} -q -a {" ".join(MODULES)}
 if [ -e {interfaces} ]; then
     /usr/sbin/modprobe -d {scratch} -a {" ".join(_NEEDED_BY_INTERFACES)} && /usr/sbin/insmod {interfaces}
+fi
+if [ -e {scratch.parent}/nf_tables.ko ]; then
+    /usr/sbin/modprobe -d {scratch} -a nfnetlink libcrc32c && /usr/sbin/insmod {scratch.parent}/nf_tables.ko
 fi
 # Bursts of a whole lab on one processor are no reason to lose packets.
 echo 20000 > /proc/sys/net/core/netdev_max_backlog

@@ -39,7 +39,8 @@ def test_client_that_rekeys_while_its_target_is_busy_with_others_is_moved() -> N
 def test_client_that_rekeys_while_it_is_told_to_move_finds_its_new_keys_at_the_target() -> None:
     cluster = drain_among_rekeys(3, installs_at_once_max=64)
     notes = [note.text.split()[0] for note in cluster.trace.notes]
-    assert notes.count("handover-caught-up") == 1
+    assert moved(cluster)
+    assert "handover-caught-up" not in notes
     assert "handover-out-of-step" not in notes
     for client in moved(cluster):
         newest = client.session.state.children[-1]

@@ -91,6 +91,7 @@ def test_reminders_for_a_client_with_a_ticket_end(monkeypatch: pytest.MonkeyPatc
     cluster.run_for(120 * SECOND_NS)
     assert refusals
     assert cluster.trace.counts["rekey-overdue"]
+    assert len(cluster.told_to_reconnect) == 1
     before = len(refusals)
     cluster.run_for(70 * SECOND_NS)
     assert len(refusals) == before

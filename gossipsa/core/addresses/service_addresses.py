@@ -29,6 +29,7 @@ from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copi
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
+from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
@@ -95,6 +96,7 @@ class ServiceAddresses(AddressComponent):
         outbox: Outbox,
         entropy: Callable[[int], bytes],
         uplink: Uplink | None = None,
+        freezes: Freezes | None = None,
     ) -> None:
         shared = AddressDependencies(
             me=me,
@@ -125,6 +127,9 @@ class ServiceAddresses(AddressComponent):
         )
         self._vacancies = Vacancies(shared, election=self._election, priority=self._priority, fire=self._fire)
         self._pending_releases = PendingReleases(shared)
+        self._freezes = freezes
+        self._passing: Timers[IpAddress] = Timers()
+        """The frozen addresses, which go to their `passed_to` when no rekey is in flight."""
         self._acquired: list[IpAddress] = []
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_host_addresses = False
@@ -185,6 +190,7 @@ class ServiceAddresses(AddressComponent):
             self._review_ns,
             self._drain_review_ns,
             self._timers.next_deadline_ns(),
+            self._passing.next_deadline_ns(),
             self.paths.next_deadline_ns(),
             self._pending_releases.next_deadline_ns(),
             self._news.next_deadline_ns(),
@@ -324,6 +330,8 @@ class ServiceAddresses(AddressComponent):
             return
         for address in self._timers.pop_due(now_ns):
             self._deadline(self._known[address], now_ns)
+        for address in self._passing.pop_due(now_ns):
+            self._pass_when_idle(self._known[address], now_ns)
         self._election.tick(now_ns=now_ns)
         if now_ns >= self._review_ns:
             self._review_ns = now_ns + _REVIEW_NS
@@ -385,7 +393,21 @@ class ServiceAddresses(AddressComponent):
         known = self._known.get(address)
         if known is not None and known.state is AddressState.HELD:
             known.passed_to = to
+            self._pass_when_idle(known, now_ns)
+
+    def _pass_when_idle(self, known: ServiceAddress, now_ns: int) -> None:
+        freezes, address = self._freezes, known.address
+        if known.passed_to is None or not self._peers.is_live(known.passed_to):
+            known.passed_to = None
+            self._thaw(address)
+        elif freezes and self._clients.has_any(address) and not freezes.address(address, now_ns=now_ns):
+            self._passing.set(address, now_ns + POLL_NS)
+        else:
             self._fire(known, AddressEvent.PASSED, now_ns)
+
+    def _thaw(self, address: IpAddress) -> None:
+        if self._freezes is not None:
+            self._freezes.thaw(address)
 
     def _can_take(self, known: ServiceAddress) -> bool:
         # A drained gateway still takes back an address that it has removed and no standby has taken.
@@ -412,6 +434,11 @@ class ServiceAddresses(AddressComponent):
             return
         known.state = after
         self._timers.cancel(known.address)
+        if event is not AddressEvent.PASSED:
+            self._thaw(known.address)
+            if known.address in self._passing:
+                known.passed_to = None
+        self._passing.cancel(known.address)
         self._election.entered(known)
         match after:
             case AddressState.ELSEWHERE:
@@ -641,7 +668,7 @@ class ServiceAddresses(AddressComponent):
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
         """Pass an address on if it should follow lost clients, leave for a drain, or fail back."""
-        if known.is_pinned and not self._is_faulty:
+        if known.address in self._passing or (known.is_pinned and not self._is_faulty):
             return
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:

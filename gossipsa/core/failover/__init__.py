@@ -48,6 +48,8 @@ The modules, by topic:
         pinholes               NAT pinholes that the client agent keeps open
         used_message_ids       keeps the IKE daemon clear of message IDs that gossipsa has used
         message_id_sync        realigns the message IDs of client and IKE daemon
+        _relays                finds a client that roamed while it had no owner
+        _last_resort           tells a client to reconnect (RFC 5685)
     Records and ownership
         own_clients            the owner's side: records follow the IKE daemon and the kernel
         kept_records           the replica's side: stores copies, handles ownership announcements
@@ -58,6 +60,7 @@ The modules, by topic:
     Switchover and reclaim
         planned_moves          selects clients for a drain, a failback or a manual move
         handovers              the owner's side of a switchover
+        _freezes, _exchanges   keep a client from rekeying during a planned move
         reclaim                brings back a client that another gateway may have redirected
         stray_clients          notices clients that send to a replica while their owner is alive
     Restarts

@@ -12,7 +12,7 @@ client is always settled before any input that names it is handled, so the batch
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 
 import msgspec
@@ -81,6 +81,7 @@ class Adoption(FailoverComponent):
         connections: Connections,
         used_message_ids: UsedMessageIds,
         rekeys: PacedRekeys,
+        released: Callable[[ClientRecord], None] = lambda _: None,
     ) -> None:
         super().__init__(shared)
         self._keyring = keyring
@@ -91,6 +92,7 @@ class Adoption(FailoverComponent):
         self._connections = connections
         self._used_message_ids = used_message_ids
         self._rekeys = rekeys
+        self._note_released = released
         self._recall: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
         """Returned records that have not been examined yet."""
@@ -467,6 +469,7 @@ class Adoption(FailoverComponent):
             if record.epoch.counter:
                 # Epoch 0 marks a record returned by the client's new owner, which already serves it.
                 self._replicator.release(record.client, holders)
+                self._note_released(record)
                 self._released_at[record.state.ike_sa.local.address] = record.replicas
             for name in holders:
                 released.setdefault(name, []).append(RecordVersion.of(record))

@@ -269,6 +269,8 @@ class ClientHandover(msgspec.Struct, eq=False):
     redirect: Redirect | None = None
     sendings: int = 0
     unsent: tuple[bytes, ...] | None = None
+    is_prepared: bool = False
+    """True once the client is frozen, or is to be offered without a freeze."""
 
     @property
     def other(self) -> GatewayInstance:

@@ -11,26 +11,23 @@ until the target reports that it serves the client, or for a short time without 
 blocks and deletes the SAs without sending a DELETE. It sends the target the last sequence numbers that its
 kernel received, which close the target's replay windows.
 
-The target redirects the client with message IDs that our IKE daemon has skipped for this purpose. A client
-that answers without moving sends its response to us, and charon deletes an IKE_SA if it receives a response
-with the message ID of its own next request. If the target gives up or stops responding, the owner reclaims
-the client (reclaim.py).
+The owner freezes the client's IKE_SA before the offer (_freezes.py), so the target gets the final keys. If
+the target gives up, stops responding or outlasts the freeze, the owner reclaims the client (reclaim.py).
 
-A client may rekey with the owner after the target has installed it, but before it answers. If the target
-learns of the rekey before the answer, it reinstalls the client before unblocking traffic (installing.py). Two
-races remain: the target learns of the rekey only after the answer, or the IKE_SA itself was rekeyed. Such a
-client is out of sync with the target until it gives up its IKE_SA. The second race is reported as
-`handover-out-of-step`.
+On a host that cannot freeze, a rekey can still collide with the switchover. Our IKE daemon must then also
+skip the message IDs of the target's redirect: a client that answers without moving sends its response to us,
+and charon deletes an IKE_SA if it receives a response with the message ID of its own next request.
 """
 
 from __future__ import annotations
 
+from gossipsa.core.failover._freezes import POLL_NS, Freezes, Readiness
 from gossipsa.core.failover.client_context import ClientContext, ClientHandover
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.reclaim import Reclaim
-from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.states import AT_TARGET, Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
 from gossipsa.core.model.replication_messages import in_parts
@@ -43,7 +40,7 @@ _RECORD_NS = 50 * _MS
 _RESERVING_LEVEL = 2
 """A target at protocol level 1 redirects with the message IDs that our IKE daemon is about to use."""
 _TARGET_TIMEOUT_NS = 60_000 * _MS
-"""How long to wait for the target: longer than any redirect takes with the default settings."""
+"""How long to wait for the target without a freeze: longer than any redirect takes by default."""
 _UNOFFERED_NS = 5_000 * _MS
 """How long the target has to acknowledge the record. The client ignores our IKE daemon meanwhile."""
 _LEAVING_NS = 2_000 * _MS
@@ -61,12 +58,16 @@ class Handovers(FailoverComponent):
         removals: Removals,
         used_message_ids: UsedMessageIds,
         calls_back: Reclaim,
+        freezes: Freezes | None = None,
     ) -> None:
         super().__init__(shared)
         self._conflicts = conflicts
         self._removals = removals
         self._used_message_ids = used_message_ids
         self._reclaim = calls_back
+        self._freezes = freezes
+        self.declined: set[ClientId] = set()
+        """The clients of this drain that a target has refused, or that did not follow it."""
         self._chosen: dict[ClientId, ClientContext] = {}
         self._offers: dict[GatewayName, list[Offer]] = {}
         self._forgotten_ns = 0
@@ -94,6 +95,7 @@ class Handovers(FailoverComponent):
     def forget_failures(self, *, now_ns: int) -> None:
         """Let every client be tried again at once. The drain before a stop cannot wait for a retry."""
         self._forgotten_ns = now_ns
+        self.declined.clear()
 
     def begin(self, client: ClientId, target: GatewayInstance, *, now_ns: int) -> bool:
         """Queue a switchover unless one is in progress. False if the client cannot be moved yet."""
@@ -112,7 +114,7 @@ class Handovers(FailoverComponent):
         """Abort the switchovers to a gateway that failed, left or restarted."""
         for context in self._contexts.moves():
             if context.handover.target.gateway == name:
-                self._lose_target(context, now_ns)
+                self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
         self._reclaim.taker_lost(name, now_ns=now_ns)
 
     def hear_answers(self, sender: GatewayInstance, message: AnswerOffers, *, now_ns: int) -> None:
@@ -141,6 +143,10 @@ class Handovers(FailoverComponent):
         self._offers.clear()
 
     def _handle_target_answer(self, context: ClientContext, answer: OfferAnswer, now_ns: int) -> None:
+        if answer.outcome in (OfferOutcome.REFUSED, OfferOutcome.GAVE_UP) and self._peers.is_draining(
+            self._me.gateway
+        ):
+            self.declined.add(context.client)
         match answer.outcome:
             case OfferOutcome.ACCEPTED:
                 self._contexts.fire(context, Event.ACCEPTED, now_ns=now_ns)
@@ -152,14 +158,33 @@ class Handovers(FailoverComponent):
             case OfferOutcome.SERVING:
                 context.handover.target_serves()
                 self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
+                self._yield_to_target(context, now_ns)
+
+    def _yield_to_target(self, context: ClientContext, now_ns: int) -> bool:
+        """Give a client up if its target has announced that it owns it, and is alive."""
+        handover = context.in_move if context.state in AT_TARGET else None
+        if handover is None or handover.left is None or not self._peers.is_alive(handover.target.gateway):
+            return False
+        handover.left = (context.record, handover.left[1])
+        self._contexts.fire(context, Event.TAKEN, now_ns=now_ns)
+        return True
 
     def _dequeue(self, context: ClientContext) -> None:
         del self._chosen[context.client]
 
     def _reserve(self, context: ClientContext, now_ns: int) -> None:
+        context.handover.began_ns = now_ns
+        self._prepare(context, now_ns)
+
+    def _prepare(self, context: ClientContext, now_ns: int) -> None:
+        """Freeze the client, or else reserve message IDs for the target, and go on to the offer."""
         handover = context.handover
-        handover.begin(now_ns)
-        if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
+        readiness = self._freezes.client(context, now_ns=now_ns) if self._freezes else Readiness.UNFROZEN
+        if readiness is Readiness.NOT_YET:
+            self._contexts.wait(context, until_ns=now_ns + POLL_NS)
+            return
+        handover.began_ns, handover.is_prepared = now_ns, True
+        if readiness is Readiness.UNFROZEN and self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
             self._used_message_ids.reserve(context)
         self._offer(context, now_ns)
 
@@ -168,7 +193,7 @@ class Handovers(FailoverComponent):
         if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL and (
             context.is_skipping or handover.target not in context.owned.acknowledged_by()
         ):
-            # The target does not know yet which message IDs are reserved for it.
+            # The target lacks the final record.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return
         handover.offer(record.epoch)
@@ -178,7 +203,9 @@ class Handovers(FailoverComponent):
 
     def _offer_again(self, context: ClientContext, now_ns: int) -> None:
         handover = context.handover
-        if now_ns >= handover.began_ns + _TARGET_TIMEOUT_NS:
+        if not handover.is_prepared:
+            self._prepare(context, now_ns)
+        elif now_ns >= self._deadline_ns(context):
             self._lose_target(context, now_ns)
         # mark: unoffered-move-expires
         elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
@@ -187,10 +214,16 @@ class Handovers(FailoverComponent):
             self._offer(context, now_ns)
 
     def _await_target(self, context: ClientContext, _: int) -> None:
-        self._contexts.wait(context, until_ns=context.handover.began_ns + _TARGET_TIMEOUT_NS)
+        self._contexts.wait(context, until_ns=self._deadline_ns(context))
+
+    def _deadline_ns(self, context: ClientContext) -> int:
+        thaws_ns = self._freezes.ends_ns(context) if self._freezes else None
+        return thaws_ns or context.handover.began_ns + _TARGET_TIMEOUT_NS
 
     def _lose_target(self, context: ClientContext, now_ns: int) -> None:
-        self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
+        # Only the target's report that it serves the client may have been lost.
+        if not self._yield_to_target(context, now_ns):
+            self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
 
     def _let_go(self, context: ClientContext, now_ns: int) -> None:
         handover = context.handover

@@ -9,8 +9,11 @@ from __future__ import annotations
 from collections import deque
 from itertools import islice
 
+from gossipsa.core.failover._last_resort import LastResort
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.states import State
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -46,9 +49,14 @@ class MoveClient(Input, frozen=True):
 class PlannedMoves(FailoverComponent):
     """Starts switchovers, a few at a time, for drains, failback and requested moves."""
 
-    def __init__(self, shared: FailoverDependencies, *, handovers: Handovers) -> None:
+    def __init__(
+        self, shared: FailoverDependencies, *, handovers: Handovers, last_resort: LastResort | None = None
+    ) -> None:
         super().__init__(shared)
         self._handovers = handovers
+        self._last_resort = last_resort
+        self.reconnects = False
+        """Whether the drain tells the clients that it cannot move to reconnect."""
         self._is_draining = False
         self._is_empty = False
         self._drain_position = 0
@@ -123,6 +131,8 @@ class PlannedMoves(FailoverComponent):
                 self._drain_position, self._due_ns = first, now_ns + _REFILL_INTERVAL_NS
                 break
             client = owned.record.client
+            if self.reconnects and self._reconnect(client, now_ns):
+                continue
             if self._advertised_addresses.moves_with_address(owned.record):
                 continue
             if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
@@ -134,6 +144,18 @@ class PlannedMoves(FailoverComponent):
                     # In a mesh without copies, create a temporary replica for the switchover.
                     self._invite_one(client)
                     room -= 1
+
+    def _reconnect(self, client: ClientId, now_ns: int) -> bool:
+        """Tell a client to reconnect if it cannot be moved. Return True if that is in progress."""
+        context, why = self._contexts.ours(client), "the drain cannot move it"
+        if context is None or self._last_resort is None or not self._must_reconnect(context):
+            return False
+        return self._last_resort.reconnect(context, why, applies=self._must_reconnect, now_ns=now_ns)
+
+    def _must_reconnect(self, context: ClientContext) -> bool:
+        stays = context.client in self._replicator.immovable or context.client in self._handovers.declined
+        is_idle = context.state is State.OURS and context.record.first_untaken is None
+        return self.reconnects and stays and is_idle
 
     def _invite_one(self, client: ClientId) -> None:
         """Make one of the nearest gateways a replica of the client, spreading clients among them."""

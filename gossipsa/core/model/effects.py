@@ -12,7 +12,7 @@ import msgspec
 from gossipsa.core.model.flows import Flow
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress, IpNetwork
-from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.ipsec.security_association import ClientState, IkeSpis, SaCounters
 
 
 class Effect(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,6 +85,18 @@ class SendIke(Effect, frozen=True):
     source: Endpoint
     destination: Endpoint
     data: bytes
+
+
+class FreezeIke(Effect, frozen=True):
+    """Drop IKE messages in both directions, for a time that must also end if this process does.
+
+    For an IKE_SA that means all its messages, and for a local address the CREATE_CHILD_SA requests. Each list
+    replaces the previous one. Answered by `IkeFrozen`, unless a later list supersedes it.
+    """
+
+    number: int
+    frozen: tuple[tuple[IkeSpis | IpAddress, int], ...]
+    """Each with its remaining time in nanoseconds."""
 
 
 class OutboundNumbers(msgspec.Struct, frozen=True, kw_only=True):
@@ -406,6 +418,14 @@ class Report(Effect, frozen=True):
 
 
 OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
-    {AttachmentChanged, DeleteFlows, NoteClientNetworks, OwnedClientChanged, RecheckLinks, WriteFlows}
+    {
+        AttachmentChanged,
+        DeleteFlows,
+        FreezeIke,
+        NoteClientNetworks,
+        OwnedClientChanged,
+        RecheckLinks,
+        WriteFlows,
+    }
 )
 """Effects added after version 0.2.0. A driver gets them only if it asks: an older one rejects them."""

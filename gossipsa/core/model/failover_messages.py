@@ -14,6 +14,8 @@ from gossipsa.identifiers import U32, U64, Endpoint, Epoch, IpAddress, SentClien
 from gossipsa.ipsec.security_association import CHILDREN_MAX, IkeSpis, MessageId
 from gossipsa.wire.codec import Value
 
+RELAYED_BYTES_MAX = 1_280
+
 
 class CeilingClaim(Value, frozen=True):
     """The highest sequence number that the claiming standby will send under one key."""
@@ -185,6 +187,16 @@ class CloseWindows(Value, frozen=True, tag=32):
 class TellOfCalls(Value, frozen=True, tag=34):
     """To an owner: an earlier instance of the sender declared the owner dead, and may have redirected its
     clients."""
+
+
+class RelayRequest(Value, frozen=True, tag=101):
+    """To the replicas of a client without an owner: an IKE request that came from a new address."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    source: Endpoint
+    data: Annotated[bytes, Meta(max_length=RELAYED_BYTES_MAX)]
+    """The message without the non-ESP marker. The sender need not have authenticated it."""
 
 
 class HeldAddress(Value, frozen=True):

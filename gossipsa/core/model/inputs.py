@@ -291,6 +291,13 @@ class IkeReceived(Input, frozen=True):
     data: bytes
 
 
+class IkeFrozen(Input, frozen=True):
+    """The `FreezeIke` with this number is in effect, unless there is a problem."""
+
+    number: int
+    problem: str = ""
+
+
 class IkeProbeAnswered(Input, frozen=True):
     """An IKE daemon answered a liveness probe."""
 
@@ -319,6 +326,8 @@ class DrainRequested(Input, frozen=True):
     """The operator drains this gateway, or puts it back in service if `draining` is false."""
 
     draining: bool
+    reconnect: bool = False
+    """Until the drain ends, tell the clients that it cannot move to reconnect to another gateway."""
 
 
 class TrackResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -41,6 +41,7 @@ StateMessage = (
     | takeover.CloseWindows
     | takeover.HoldAddresses
     | takeover.TellOfCalls
+    | takeover.RelayRequest
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress

@@ -1,11 +1,13 @@
 """Repeats the rekey request for clients that have no traffic until then: they came by ticket, or lack a lane.
 
 A client that is about to rekey its IKE_SA postpones a CHILD_SA rekey (RFC 7296 section 2.25), and the IKE
-daemon would wait a long time before retrying. A client that keeps refusing has its CHILD_SA deleted.
+daemon would wait a long time before retrying. A client that keeps refusing is told to reconnect,
+or has its CHILD_SA deleted if it does not support that.
 """
 
 from __future__ import annotations
 
+from gossipsa.core.failover._last_resort import LastResort
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -20,10 +22,11 @@ without end, so further reminders would only add to the load."""
 
 
 class AwaitedKeys(FailoverComponent):
-    """Repeats the request three times with pauses that double, and deletes the CHILD_SAs after 45 s."""
+    """Repeats the request three times with pauses that double, and gives up after 45 s."""
 
-    def __init__(self, shared: FailoverDependencies) -> None:
+    def __init__(self, shared: FailoverDependencies, *, last_resort: LastResort | None = None) -> None:
         super().__init__(shared)
+        self._last_resort = last_resort
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 
     def asked(self, case: ClientContext, *, now_ns: int) -> None:
@@ -38,6 +41,17 @@ class AwaitedKeys(FailoverComponent):
             return
         installed.wait_for_rekey(2 * installed.rekey_wait_ns)
         is_last = installed.rekey_wait_ns > _LONGEST_NS
+        why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"
+        if (
+            is_last
+            and self._last_resort
+            and self._last_resort.reconnect(context, why, applies=_is_blocked, now_ns=now_ns)
+        ):
+            if installed.rekey_wait_ns <= 2 * _LONGEST_NS:
+                self._outbox.report("rekey-overdue", client=context.client, detail=why)
+            # A client that misses the request gets another one.
+            self._deadlines.set(Due.NEW_KEYS, context, now_ns + _LONGEST_NS)
+            return
         by_deletion = is_last or refuses_child_rekeys(context.ike_sa)
         for outbound_spi in sorted(installed.unusable):
             self._outbox.do(
@@ -56,3 +70,8 @@ class AwaitedKeys(FailoverComponent):
                 "no new ones, reconnect it. charon's log shows why the rekey failed"
             )
             self._outbox.report("rekey-overdue", client=context.client, detail=detail)
+
+
+def _is_blocked(context: ClientContext) -> bool:
+    """True for an owned client without usable keys, unless another gateway may be serving it."""
+    return context.is_ours and bool(context.installed.unusable) and not context.is_contested

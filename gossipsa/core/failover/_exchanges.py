@@ -1,0 +1,92 @@
+"""Follows the IKE exchanges of owned clients, to tell whether a rekey may be in flight.
+
+gossipsa sees the messages that arrive, but of the IKE daemon's requests only the message IDs. So any
+unanswered request may be a rekey. A rekey lasts until the INFORMATIONAL exchange that deletes the old SA.
+
+Headers are not authenticated here. A forged one can only change, by seconds, when a planned move starts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from gossipsa.identifiers import IpAddress
+from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis
+
+_OPEN_NS = 5_000_000_000
+"""How long an unfinished exchange counts. strongSwan retransmits a lost message after 4 s."""
+
+
+class _Recent(msgspec.Struct, gc=False):
+    """The last exchanges on one IKE_SA."""
+
+    local: IpAddress
+    until_ns: int = 0
+    asked: int = -1
+    """The message ID of the IKE daemon's last request."""
+    asked_ns: int = 0
+    answered: int = -1
+    """That of the client's last response, which can arrive before the report of its request."""
+    client_rekeys_until_ns: int = 0
+    """A refused rekey and an additional CHILD_SA end without an INFORMATIONAL exchange."""
+    gateway_rekeys: bool = False
+
+    def is_open(self, asked_by_ns: int, now_ns: int) -> bool:
+        is_unanswered = self.answered < self.asked and self.asked_ns <= asked_by_ns
+        return now_ns < (
+            self.until_ns if is_unanswered or self.gateway_rekeys else self.client_rekeys_until_ns
+        )
+
+
+class Exchanges:
+    """The exchanges of the last few seconds, by IKE_SA."""
+
+    def __init__(self) -> None:
+        self._recent: dict[IkeSpis, _Recent] = {}
+
+    def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int) -> None:
+        """Note the request, if any, that the IKE daemon has sent between two of its reports."""
+        if after.message_id_initiator > (before.message_id_initiator if before.spis == after.spis else 0):
+            recent = self._touch(after.spis, after.local.address, now_ns)
+            recent.asked, recent.asked_ns = after.message_id_initiator - 1, now_ns
+
+    def received(self, header: Header, local: IpAddress, *, is_owned: bool, now_ns: int) -> None:
+        """Note a message. An IKE_SA that has just been rekeyed may no longer be in any owned record."""
+        spis, is_rekey = IkeSpis(header.spi_i, header.spi_r), header.exchange != ExchangeType.INFORMATIONAL
+        if is_owned and (is_rekey or header.is_response):
+            self._touch(spis, local, now_ns)
+        if (recent := self._recent.get(spis)) is None:
+            return
+        if header.is_response:
+            recent.answered, recent.gateway_rekeys = max(recent.answered, header.message_id), is_rekey
+        else:
+            recent.client_rekeys_until_ns = recent.until_ns if is_rekey else 0
+
+    def is_idle(self, state: ClientState, *, now_ns: int) -> bool:
+        """True if no rekey of a client can be in flight."""
+        found = (self._recent.get(ike_sa.spis) for ike_sa in state.ike_sas)
+        return not any(each and each.is_open(now_ns, now_ns) for each in found)
+
+    def is_idle_at(self, local: IpAddress, *, asked_by_ns: int, now_ns: int) -> bool:
+        """The same for all clients of an address, not counting the IKE daemon's later requests."""
+        return not any(
+            each.is_open(asked_by_ns, now_ns) and each.local == local for each in self._recent.values()
+        )
+
+    def unanswered_at(self, local: IpAddress) -> Iterator[tuple[IkeSpis, int]]:
+        """Yield the IKE_SA and message ID of each unanswered request to the clients of an address."""
+        for spis, each in self._recent.items():
+            if each.answered < each.asked and each.local == local:
+                yield spis, each.asked
+
+    def forget_old(self, *, now_ns: int) -> None:
+        self._recent = {spis: each for spis, each in self._recent.items() if now_ns < each.until_ns}
+
+    def _touch(self, spis: IkeSpis, local: IpAddress, now_ns: int) -> _Recent:
+        recent = self._recent.setdefault(spis, _Recent(local))
+        recent.until_ns = now_ns + _OPEN_NS
+        return recent

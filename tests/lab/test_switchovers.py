@@ -1,0 +1,35 @@
+"""Freezes, relayed requests and the last resort, with strongSwan on both sides."""
+
+import pytest
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+
+@pytest.mark.parametrize("scenario", ["redirects_among_rekeys", "address_among_rekeys"])
+def test_sessions_survive_rekeys_and_the_death_of_gossipsa(run_scenario, scenario):
+    found = run_scenario(scenario, timeout_s=240)
+    assert "freeze-failed" not in found["reported"]["a"]
+    assert max(found["silences"].values()) < 1
+    assert found["rekeyed_after_drain"] == found["clients"]
+    assert found["was_frozen_when_killed"]
+    assert found["rekeyed_after_kill"] == found["clients"]
+    assert max(found["silences_after_kill"].values()) < 1
+    assert found["new_connections"] == 0
+    assert found["repeated_sequence_numbers"] == []
+
+
+def test_clients_that_cannot_be_moved_reconnect(run_scenario):
+    found = run_scenario("last_resort", timeout_s=240)
+    for name in ("c000", "c001"):
+        steps = [found[step][name] for step in ("start", "reboot", "drain")]
+        assert len({each["spi"] for each in steps}) == 3
+        assert [each["gateway"] == "a" for each in steps] == [True, True, False]
+    assert found["drain_status"] == 0
+    assert found["reached"] == ["c000", "c001"]
+
+
+def test_client_that_roams_without_an_owner_keeps_its_session(run_scenario):
+    found = run_scenario("roaming_without_owner", timeout_s=180)
+    assert found["stranded"] == found["before"]
+    assert found["reached"] == sorted(found["before"])
+    assert all(found["after"][name]["spi"] == each["spi"] for name, each in found["before"].items())
