@@ -94,8 +94,7 @@ class AdminClient:
         has_gap = False
         while True:
             try:
-                with closing(follow_daemon(self._path, {"op": "watch"}, within_s=self._timeout_s)) as answers:
-                    lines = (_line(each) for each in answers if each.get("event") in _EVENTS)
+                with closing(self._lines(may_idle=True)) as lines:
                     for event in _events(lines, has_gap=has_gap):
                         has_gap = True
                         yield event
@@ -106,10 +105,15 @@ class AdminClient:
 
     def clients(self) -> tuple[Client, ...]:
         """Return the clients that the gateway serves now."""
-        with closing(self.watch()) as events:
-            snapshot = next(events)
+        with closing(self._lines(may_idle=False)) as lines:
+            snapshot = next(_events(lines, has_gap=False))
         assert isinstance(snapshot, Snapshot)
         return snapshot.clients
+
+    def _lines(self, *, may_idle: bool) -> Generator[WatchLine, None, None]:
+        answers = follow_daemon(self._path, {"op": "watch"}, within_s=self._timeout_s, may_idle=may_idle)
+        with closing(answers):
+            yield from (_line(each) for each in answers if each.get("event") in _EVENTS)
 
     def attachments(self, client: Client | str) -> dict[str, bytes]:
         """Return the current attachments of a client that the gateway serves."""

@@ -74,18 +74,18 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
 
 
 def follow_daemon(
-    path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT_S
+    path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT_S, may_idle: bool = True
 ) -> Generator[dict[str, Any], None, None]:
     """Sends one request and yields the lines of its endless answer. Raises like `ask_daemon`.
 
-    `within_s` limits only the sending, because the daemon may have nothing to say for a long time.
+    With `may_idle`, `within_s` limits only the sending, because the daemon may have nothing to say for long.
     """
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
             stream.settimeout(within_s)
             stream.connect(str(path))
             stream.sendall(msgspec.json.encode(request) + b"\n")
-            stream.settimeout(None)
+            stream.settimeout(None if may_idle else within_s)
             with stream.makefile("rb") as lines:
                 while (line := lines.readline(ANSWER_BYTES_MAX)).endswith(b"\n"):
                     yield decode_answer(line)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 from functools import partial
@@ -30,6 +31,14 @@ def test_the_manual_shows_the_example_as_it_is() -> None:
 def test_without_a_daemon_the_error_says_so(tmp_path: Path) -> None:
     with pytest.raises(api.DaemonNotRunningError):
         api.AdminClient(tmp_path / "admin.sock").clients()
+
+
+def test_listing_clients_gives_up_on_a_stalled_daemon(tmp_path: Path) -> None:
+    with socket.socket(socket.AF_UNIX) as stalled:
+        stalled.bind(str(tmp_path / "admin.sock"))
+        stalled.listen()
+        with pytest.raises(api.DaemonUnreachableError):
+            api.AdminClient(tmp_path / "admin.sock", timeout_s=0.1).clients()
 
 
 async def test_the_example_counts_a_failover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
