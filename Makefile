@@ -6,7 +6,7 @@ STAMP := $(VENV)/.installed
 # The demo does not wait for the development tools.
 DEMO_STAMP := $(VENV)/.installed-demo
 
-.PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/python -m examples.demo --out out/demo
@@ -60,6 +60,11 @@ fuzz: $(STAMP)
 
 model: $(STAMP)
 	$(BIN)/python -m formal
+
+# The packages for this machine's release and architecture. Needs no development tools.
+package: $(DEMO_STAMP)
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
+	$(BIN)/python packaging/debian_package.py
 
 # For Debian 12, Debian 13 and Ubuntu 24.04, on amd64 and arm64: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
 deb: $(STAMP)
