@@ -38,7 +38,7 @@ async def install(host: Host, batch: Batch) -> None:
     unguarded = await host.safeguards.guard_arriving(batch.states())
     for entry in batch:
         batch.fail(entry, unguarded.get(entry.client))
-    await host.blocks.add(batch)
+    await host.blocks.add(batch, traffic)
     # The block spares the traffic of served clients, and the peer can reconnect here at any time.
     _refuse_in_use(host, batch, traffic)
 

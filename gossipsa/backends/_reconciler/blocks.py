@@ -47,7 +47,9 @@ class Blocks:
         return [self._entries[client] for client in self._held.users_of(_as_listed(pair))]
 
     def inherited_by(self, state: ClientState) -> list[Pair]:
-        pairs = traffic_pairs(state) if self.inherited else ()
+        if not self.inherited:
+            return []
+        pairs = traffic_pairs(state)
         return [each for pair in pairs for each in (pair, (pair[0], None)) if each in self.inherited]
 
     def claim_inherited(self, entry: Entry) -> None:
@@ -62,9 +64,13 @@ class Blocks:
     def awaits_earlier_imports(self, entry: Entry) -> bool:
         return not self.may_lift_inherited and bool(self.inherited_by(entry.state))
 
-    async def add(self, batch: Batch) -> None:
-        """Block outbound traffic. A client that is not served leaves the traffic of served ones alone."""
-        traffic, unblockable = blocks_of(batch.states())
+    async def add(self, batch: Batch, known: Mapping[ClientId, tuple[Pair, ...]] | None = None) -> None:
+        """Block outbound traffic. A client that is not served leaves the traffic of served ones alone.
+
+        Args:
+            known: the clients' traffic, if the caller has computed it already.
+        """
+        traffic, unblockable = blocks_of(batch.states()) if known is None else (known, {})
         async with self._changing:
             for entry in batch:
                 client = entry.client

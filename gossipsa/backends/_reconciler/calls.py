@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from itertools import repeat
 from typing import TypeVar
 
 import trio
@@ -38,7 +39,7 @@ class Batch:
         self.errors: dict[Entry, GossipsaError | str] = {}
 
     def __iter__(self) -> Iterator[Entry]:
-        return iter([entry for entry in self.all if entry not in self.errors])
+        return iter([entry for entry in self.all if entry not in self.errors] if self.errors else self.all)
 
     def __bool__(self) -> bool:
         return any(entry not in self.errors for entry in self.all)
@@ -151,10 +152,10 @@ def known_keys(state: ClientState) -> list[SaKey]:
 
 
 def _items(batch: Batch, items: Callable[[Entry], Iterable[T]]) -> list[tuple[Entry, T]]:
-    flat = []
+    flat: list[tuple[Entry, T]] = []
     for entry in batch:
         try:
-            flat += [(entry, item) for item in items(entry)]
+            flat += zip(repeat(entry), items(entry))
         except CallerError as error:
             batch.fail(entry, error)
     return flat

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import IntEnum, auto
 from typing import NamedTuple
 
 from gossipsa.backends._reconciler.numbers import KeyHistory
@@ -112,7 +112,7 @@ class CutOff:
 Phase = Empty | KernelOnly | Suspended | Passive | Active | Unknown | CutOff
 
 
-class Step(Enum):
+class Step(IntEnum):
     """What the loop can do for a batch of clients. `plan` says when."""
 
     CUT_OFF = auto()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from gossipsa.backends._reconciler.blocks import Blocks
 from gossipsa.backends._reconciler.entry import (
@@ -23,37 +24,39 @@ from gossipsa.backends._reconciler.entry import (
 
 REKEYS_MAX = 3
 """charon repeats each rekey that a client refuses for ever, so the requests are limited."""
-HAS_SAS = (KernelOnly, Passive, Active)
+
+_TOWARDS_GOAL: dict[tuple[type, type], Step] = {
+    (Staged, Empty): Step.INSTALL,
+    (Staged, Unknown): Step.INSTALL,
+    (Serving, KernelOnly): Step.HAND_OVER,
+    (Serving, Suspended): Step.HAND_OVER,
+    (Serving, Passive): Step.ACTIVATE,
+    (Absent, Unknown): Step.CUT_OFF,
+    (Absent, CutOff): Step.CLEAR,
+}
+_UNBLOCKED = {(Absent, Empty), *product((Forwarding, Serving), (KernelOnly, Passive, Active))}
+"""The goals and phases that need no block."""
+_IN_BACKGROUND = (None, Step.HAND_OVER, Step.INSPECT, Step.REPLACE_KEYS)
 
 
 def steps_for(entry: Entry, blocks: Blocks) -> Iterator[Step]:
     """Yield steps, the most pressing first. The loop takes the first that is not waiting for a retry."""
-    goal, phase = entry.goal, entry.phase
+    goal, phase = type(entry.goal), type(entry.phase)
     request = entry.order.request if entry.order else None
     if request is Step.CLOSE_WINDOW:
         yield request
-    match goal, phase:
-        case Absent(), Unknown():
-            yield Step.CUT_OFF
-        case Absent(), CutOff():
-            yield Step.CLEAR
-        case Staged(), Empty() | Unknown():
-            yield Step.INSTALL
-        case (Absent(), Empty()) | (Forwarding() | Serving(), KernelOnly() | Passive() | Active()):
-            if entry.moves:
-                yield Step.RENUMBER
-            if entry.has_stale_routes or may_unblock(entry, blocks):
-                yield Step.FORWARD
-    match goal, phase:
-        case Serving(), KernelOnly() | Suspended():
-            if entry.is_suspect:
-                yield Step.INSPECT
-            yield Step.HAND_OVER
-        case Serving(), Passive():
-            yield Step.ACTIVATE
+    if (goal, phase) in _UNBLOCKED:
+        if entry.moves:
+            yield Step.RENUMBER
+        if entry.has_stale_routes or may_unblock(entry, blocks):
+            yield Step.FORWARD
+    if goal is Serving and phase is KernelOnly and entry.is_suspect:
+        yield Step.INSPECT
+    if (step := _TOWARDS_GOAL.get((goal, phase))) is not None:
+        yield step
     if request is not None:
         yield request
-    if isinstance(goal, Serving) and isinstance(phase, Active) and not goal.stays_blocked:
+    if phase is Active and entry.goal == Serving():
         if entry.is_suspect:
             yield Step.INSPECT
         if entry.unusable and entry.failures(Step.REPLACE_KEYS) <= REKEYS_MAX:
@@ -62,17 +65,16 @@ def steps_for(entry: Entry, blocks: Blocks) -> Iterator[Step]:
 
 def may_unblock(entry: Entry, blocks: Blocks) -> bool:
     """Tell whether a client has a block that it no longer needs."""
-    if not blocks.has(entry) or blocks.awaits_earlier_imports(entry):
+    goal = entry.goal
+    if not blocks.has(entry) or (type(goal), type(entry.phase)) not in _UNBLOCKED:
         return False
-    match entry.goal:
-        case Absent():
-            return isinstance(entry.phase, Empty)
-        case Forwarding() | Serving(stays_blocked=False) if isinstance(entry.phase, HAS_SAS):
-            # A packet would make an SA without numbers expire before its rekey. But the client's other
-            # CHILD_SAs do not wait for ever. Without any CHILD_SA, there is no policy against clear text.
-            has_waited = entry.failures(Step.REPLACE_KEYS) > REKEYS_MAX and bool(entry.state.children)
-            return not entry.unusable or has_waited
-    return False
+    if (isinstance(goal, Serving) and goal.stays_blocked) or blocks.awaits_earlier_imports(entry):
+        return False
+    # A packet would make an SA without numbers expire before its rekey. But the client's other CHILD_SAs do
+    # not wait for ever. Without any CHILD_SA, there is no policy against clear text.
+    return not entry.unusable or (
+        entry.failures(Step.REPLACE_KEYS) > REKEYS_MAX and bool(entry.state.children)
+    )
 
 
 def can_wait(entry: Entry, step: Step) -> bool:
@@ -88,12 +90,7 @@ def can_wait(entry: Entry, step: Step) -> bool:
 def delays_answer(entry: Entry, step: Step | None) -> bool:
     """Tell whether the current effect is unfinished while this step is due."""
     assert entry.order is not None
-    return entry.order.request is not None or step not in (
-        None,
-        Step.HAND_OVER,
-        Step.INSPECT,
-        Step.REPLACE_KEYS,
-    )
+    return entry.order.request is not None or step not in _IN_BACKGROUND
 
 
 def retry_delay_s(step: Step, failures: int) -> float:

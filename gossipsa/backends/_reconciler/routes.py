@@ -61,7 +61,8 @@ class Routes:
         outdated = {entry: self._update(entry) for entry in entries}
         await calls.kernel(batch, kernel.add_routes, self._ranked, retry=True)
         rest = Batch(entries)
-        await calls.kernel(rest, kernel.delete_routes, lambda e: self._unused(outdated[e]), retry=True)
+        shrunk = rest.where(outdated.__getitem__)
+        await calls.kernel(shrunk, kernel.delete_routes, lambda e: self._unused(outdated[e]), retry=True)
         await calls.kernel(rest, kernel.end_departures, lambda entry: self._destinations.of(entry.client))
         for entry, reason in rest.failures():
             batch.fail(entry, reason)

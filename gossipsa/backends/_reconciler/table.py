@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from gossipsa.backends._reconciler.entry import Entry, Forwarding, KernelOnly, Serving, Staged, Suspended
+from gossipsa.backends._reconciler.entry import (
+    Empty,
+    Entry,
+    Forwarding,
+    KernelOnly,
+    Serving,
+    Staged,
+    Suspended,
+)
 from gossipsa.backends._reconciler.numbers import KeyHistory
 from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel.backend import SaId
@@ -35,6 +43,7 @@ class Table:
         self.unusable: set[Entry] = set()
         self.by_sa: dict[SaId, Entry] = {}
         self.by_ike_sa: dict[IkeSpis, Entry] = {}
+        self._kinds: dict[Entry, object] = {}
         self._indexed: dict[Entry, tuple[ClientState, tuple[SaId, ...]]] = {}
         self._histories: OrderedDict[ClientId, KeyHistory] = OrderedDict()
 
@@ -43,7 +52,7 @@ class Table:
         return entry
 
     def close(self, entry: Entry) -> None:
-        del self.entries[entry.client]
+        del self.entries[entry.client], self._kinds[entry]
         self._unindex(entry)
         if entry.history != KeyHistory():
             self._histories[entry.client] = entry.history
@@ -52,17 +61,20 @@ class Table:
 
     def refresh(self, entry: Entry) -> None:
         goal, phase = type(entry.goal), type(entry.phase)
-        for index, belongs in (
-            (self.staged, goal is Staged and entry.order is None),
-            (self.unconfirmed, goal is Staged or goal is Forwarding),
-            (self.not_imported, goal is Serving and (phase is KernelOnly or phase is Suspended)),
-            (self.suspended, phase is Suspended),
-            (self.unusable, bool(entry.unusable)),
-        ):
-            if belongs:
-                index.add(entry)
-            else:
+        if self._kinds.get(entry) != (kind := (goal, phase, bool(entry.unusable))):
+            self._kinds[entry] = kind
+            for index in (self.staged, self.unconfirmed, self.not_imported, self.suspended, self.unusable):
                 index.discard(entry)
+            if goal is Staged and phase is not Empty:
+                self.staged.add(entry)
+            if goal is Staged or goal is Forwarding:
+                self.unconfirmed.add(entry)
+            if goal is Serving and phase in (KernelOnly, Suspended):
+                self.not_imported.add(entry)
+            if phase is Suspended:
+                self.suspended.add(entry)
+            if entry.unusable:
+                self.unusable.add(entry)
         known = self._indexed.get(entry)
         if known is None or known[0] is not entry.state or (goal is Serving) != bool(known[1]):
             self._unindex(entry)
