@@ -28,10 +28,15 @@ UNREPAIRED = (
 
 
 async def inspect(host: Host, batch: Batch) -> None:
-    """Find the CHILD_SAs that have lost an SA."""
+    """Find the CHILD_SAs that have lost an SA. Those that a rekey has replaced leave the record."""
     for entry in batch:
         entry.is_suspect = False
-    spis = {sa_id.spi for sa_id in await host.calls.read(batch)}
+    sas = await host.calls.read(batch)
+    for entry in batch:
+        for child in entry.state.children:
+            if is_replaced(entry.state, child, sas):
+                host.ike.forget_child(entry.client, child)
+    spis = {sa_id.spi for sa_id in sas}
     if damaged := batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable)):
         try:
             # The IKE daemon may have moved an SA to an address that it has not reported yet.
