@@ -12,7 +12,8 @@ does not answer, nothing changes.
 After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
 only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new
 owner reinstalls the deleted one with random keys, and rekeys it. The client answers CHILD_SA_NOT_FOUND, and
-the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25).
+the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25). That would interrupt other CHILD_SAs, and
+the client may have closed this one on purpose, so it is done only if none is left.
 """
 
 from __future__ import annotations
@@ -102,11 +103,7 @@ class LateRekeys(FailoverComponent):
         """Reinstall a client if the message is its response to a probe, and watch for deletions."""
         owned = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
         if owned is not None and (children := _deleted_by(data, owned)):
-            self._deleted[owned.client] = tuple(
-                {
-                    each.outbound_spi: each for each in (*self._deleted.get(owned.client, ()), *children)
-                }.values()
-            )
+            self._deleted[owned.client] = tuple(children)
             self._deadlines.set(Due.LATE_REKEY, owned, now_ns + _DELETION_NS)
         context = self._contexts.ours(self._clients.get(spis))
         if context is None or not self._probes[context.client].redirect.hear(data):
@@ -120,10 +117,12 @@ class LateRekeys(FailoverComponent):
         deleted = self._deleted.pop(context.client, ())
         if context.client in self._probes:
             self._send(context, now_ns)
-        elif context.state is State.OURS and not context.is_contested:
-            present = set(map(_traffic_of, context.record.state.children))
-            if lost := [each for each in deleted if _traffic_of(each) not in present]:
-                self._recreate(context, lost, now_ns)
+        elif (
+            deleted
+            and context.state is State.OURS
+            and not (context.is_contested or context.record.state.children)
+        ):
+            self._recreate(context, deleted, now_ns)
 
     def _send(self, context: ClientContext, now_ns: int) -> None:
         if context.client not in self._probes:
@@ -162,7 +161,7 @@ class LateRekeys(FailoverComponent):
         record = _with_sas_of(context.record, probe)
         self._take_again(context, record, Attempt.after_late_rekey(record, probe.redirect), now_ns)
 
-    def _recreate(self, context: ClientContext, lost: list[ChildSa], now_ns: int) -> None:
+    def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
         """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
         detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
         self._outbox.report("client-ahead", client=context.client, detail=detail)
@@ -171,10 +170,9 @@ class LateRekeys(FailoverComponent):
             msgspec.structs.replace(each, ike_spis=ike_sa.spis, nonce_i=self._entropy(len(each.nonce_i)))
             for each in lost
         )
-        state = msgspec.structs.replace(ours.state, children=(*ours.state.children, *placeholders))
-        record = msgspec.structs.replace(ours, state=state)
-        keys = {key.outbound_spi: key for key in (*record.as_brought().keys, *ours.keys)}
-        record = msgspec.structs.replace(record, keys=tuple(keys.values()))
+        state = msgspec.structs.replace(ours.state, children=tuple(placeholders))
+        record = msgspec.structs.replace(ours, state=state, counters=())
+        record = msgspec.structs.replace(record, keys=record.as_brought().keys)
         attempt = Attempt.of(record)
         attempt.owner_released()
         if self._advertised_addresses.is_address_here(ike_sa.local.address):
@@ -198,11 +196,8 @@ def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
     if taken is None or refuses_child_rekeys(ike_sa):
         return []
     # The IKE daemon may report the deletion before the request gets here.
-    current = context.record.state.children
     inherited = {each.outbound_spi: each for each in taken.state.children}
-    replaced = {_traffic_of(each) for each in current if each.outbound_spi not in inherited}
-    inherited = {spi: each for spi, each in inherited.items() if _traffic_of(each) not in replaced}
-    if not inherited:
+    if any(each.outbound_spi not in inherited for each in context.record.state.children):
         return []
     try:
         header = peek_header(data)
@@ -217,10 +212,6 @@ def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
     deletes = (each for each in message.payloads if isinstance(each, Delete))
     spis = {int.from_bytes(spi) for each in deletes if each.protocol == ProtocolId.ESP for spi in each.spis}
     return [each for spi, each in inherited.items() if spi in spis]
-
-
-def _traffic_of(child: ChildSa) -> object:
-    return (child.local_selectors, child.remote_selectors)
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:
