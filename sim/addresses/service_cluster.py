@@ -163,7 +163,7 @@ class ServiceHost(Host):
             super()._receive_esp(packet, source, destination)
 
     def _note_packet(self, source: Endpoint, destination: IpAddress) -> None:
-        if self._lan.client_at(source.address, self) is not None:
+        if self._lan.is_of_client(source.address):
             self._reached.add(destination)
         if source.address in self._awaited.get(destination, ()):
             self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT)))
@@ -196,6 +196,10 @@ class ServiceCluster(Cluster):
         for name in (*self.clients, *self.hosts):
             if name == host.name or not self.network.is_cut(host.name, name, Traffic.ESP):
                 self._led_to[name, address] = host
+
+    def is_of_client(self, address: IpAddress) -> bool:
+        """Return whether a client has or had this address. Its packets may arrive after it has roamed."""
+        return str(address) in self._ever_at
 
     def holders_of(self, address: IpAddress) -> list[str]:
         """Return the running hosts that have the address."""
