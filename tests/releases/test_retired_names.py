@@ -26,7 +26,8 @@ for found in pkgutil.walk_packages(gossipsa.__path__, "gossipsa."):
         importlib.import_module(found.name)
 print(*(name for name, module in sys.modules.items() if "/_released/" in str(vars(module).get("__file__"))))
 """
-    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == []
+    # The walk itself imports the package, which has no code.
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "gossipsa._released\n"
 
 
 def test_a_retired_method_works_on_the_current_class():
